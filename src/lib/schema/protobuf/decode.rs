@@ -1,0 +1,308 @@
+//! Converts Protobuf's binary encoding to JSON text.
+//!
+//! Fields can occur in any order and more than once, so each message is first scanned into a sorted list of occurrences.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use prost_reflect::Kind;
+use prost_reflect::prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, key_len, skip_field};
+
+use super::types::{Field, MessageType, Shape, TYPE_URL, Types, UNKNOWN_FIELDS, deeper};
+use super::well_known::{self, JsonForm, ScalarForm};
+use crate::schema::DataError;
+use crate::schema::avro::decimal::Decimal;
+use crate::schema::json::{close, write_scalar};
+
+/// Field names and defaults make the JSON larger than the payload, by a factor that the schema chooses.
+const OUTPUT_BYTES_MAX: usize = 256 << 20;
+/// The position of a field that the schema does not declare. It sorts last.
+const UNKNOWN: usize = usize::MAX;
+const TRUNCATED: &str = "truncated or invalid data";
+
+pub(super) fn decode(types: &Types, indexes: &[usize], payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
+    let mut stack = Vec::with_capacity(24);
+    stack.push(Occurrence { bytes: payload, ..Occurrence::default() });
+    Decoder { types, stack, out_len_max: out.len() + OUTPUT_BYTES_MAX, out }.message(types.at(indexes)?, 0..1, 0)
+}
+
+/// One value on the wire. The default is also the default of every scalar type.
+#[derive(Clone, Copy, Default)]
+struct Occurrence<'a> {
+    /// The position in [`MessageType::fields`].
+    field: usize,
+    bits: u64,
+    /// The content of a length-delimited value or a group, or all bytes of an unknown field.
+    bytes: &'a [u8],
+    is_packed: bool,
+}
+
+/// Positions in [`Decoder::stack`].
+type Span = Range<usize>;
+
+struct Decoder<'a> {
+    types: &'a Types,
+    /// The occurrences in the current message, after those in the enclosing ones.
+    stack: Vec<Occurrence<'a>>,
+    out: &'a mut Vec<u8>,
+    out_len_max: usize,
+}
+
+impl<'a> Decoder<'a> {
+    /// Writes the message that results from merging `parts`.
+    fn message(&mut self, message: &MessageType, parts: Span, depth: usize) -> Result<(), DataError> {
+        let (all, depth) = (self.scan(message, parts)?, deeper(depth)?);
+        let last = self.stack[all.clone()].last().map(|last| last.field);
+        match if last == Some(UNKNOWN) { JsonForm::Object } else { message.form } {
+            JsonForm::Unwrapped | JsonForm::Value => self.field(&message.fields[last.unwrap_or(0)], all.clone(), depth)?,
+            JsonForm::Scalar(form) if self.scalar_message(form, &all).is_some() => {}
+            form @ (JsonForm::Object | JsonForm::Scalar(_) | JsonForm::Any) => {
+                self.out.push(b'{');
+                if form == JsonForm::Any { self.any(message, &all, depth) } else { self.members(message, all.clone(), depth) }?;
+                close(b'}', self.out);
+            }
+        }
+        self.stack.truncate(all.start);
+        Ok(())
+    }
+
+    /// Pushes the occurrences in `parts`, sorted by field.
+    fn scan(&mut self, message: &MessageType, parts: Span) -> Result<Span, DataError> {
+        let (start, mut oneofs_count) = (self.stack.len(), 0);
+        for part in parts {
+            let mut input = self.stack[part].bytes;
+            while !input.is_empty() {
+                let (before, invalid) = (input, || DataError::new(format!("a field of {}", message.name), TRUNCATED));
+                let (number, wire_type) = decode_key(&mut input).map_err(|_| invalid())?;
+                let value = read(&mut input, number, wire_type);
+                let Ok(position) = message.fields.binary_search_by_key(&number, |field| field.number) else {
+                    self.stack.push(Occurrence {
+                        field: UNKNOWN,
+                        bytes: &before[..before.len() - input.len()],
+                        ..value.ok_or_else(invalid)?
+                    });
+                    continue;
+                };
+                let field = &message.fields[position];
+                let is_packed = wire_type != field.wire_type;
+                if is_packed && !(wire_type == WireType::LengthDelimited && field.is_repeated() && field.wire_type != WireType::StartGroup)
+                {
+                    return Err(field.mismatch(format!("wire type {}", wire_type as u8)).in_field(&field.name));
+                }
+                let value = value.ok_or_else(|| field.mismatch(TRUNCATED).in_field(&field.name))?;
+                self.stack.push(Occurrence { field: position, is_packed, ..value });
+                oneofs_count += usize::from(field.oneof.is_some());
+            }
+        }
+        if oneofs_count > 1 {
+            self.resolve_oneofs(message, start);
+        }
+        self.stack[start..].sort_by_key(|occurrence| occurrence.field);
+        Ok(start..self.stack.len())
+    }
+
+    /// Drops each occurrence that is followed by another member of its `oneof`.
+    fn resolve_oneofs(&mut self, message: &MessageType, start: usize) {
+        let mut winners = BTreeMap::new();
+        for occurrence in self.stack.split_off(start).into_iter().rev() {
+            if let Some(oneof) = message.fields.get(occurrence.field).and_then(|field| field.oneof) {
+                let winner = winners.entry(oneof).or_insert(occurrence.field);
+                if *winner != occurrence.field {
+                    *winner = UNKNOWN;
+                    continue;
+                }
+            }
+            self.stack.push(occurrence);
+        }
+        self.stack[start..].reverse();
+    }
+
+    /// Returns the occurrences of one field.
+    fn find(&self, all: &Span, field: usize) -> Span {
+        let sorted = &self.stack[all.clone()];
+        let start = sorted.iter().take_while(|other| other.field < field).count();
+        all.start + start..all.start + start + sorted[start..].iter().take_while(|other| other.field == field).count()
+    }
+
+    /// The last value of a singular field wins.
+    fn last(&self, occurrences: Span) -> Occurrence<'a> {
+        self.stack[occurrences].last().copied().unwrap_or_default()
+    }
+
+    fn key(&mut self, name: &str) {
+        self.out.push(b'"');
+        self.out.extend_from_slice(name.as_bytes());
+        self.out.extend_from_slice(b"\":");
+    }
+
+    fn members(&mut self, message: &MessageType, mut rest: Span, depth: usize) -> Result<(), DataError> {
+        let mut always_set = message.always_set.iter().copied().peekable();
+        loop {
+            let next = self.stack[rest.clone()].first().map_or(UNKNOWN, |next| next.field);
+            let position = always_set.next_if(|position| *position <= next).unwrap_or(next);
+            let Some(field) = message.fields.get(position) else { break };
+            let occurrences = self.find(&rest, position);
+            if occurrences.is_empty() && field.shape == Shape::Required {
+                return Err(field.missing());
+            }
+            rest.start = occurrences.end;
+            self.key(&field.name);
+            self.field(field, occurrences, depth).map_err(|error| error.in_field(&field.name))?;
+            self.out.push(b',');
+        }
+        self.unknown(rest);
+        Ok(())
+    }
+
+    fn unknown(&mut self, occurrences: Span) {
+        if !occurrences.is_empty() {
+            let bytes: Vec<u8> = self.stack[occurrences].iter().flat_map(|unknown| unknown.bytes).copied().collect();
+            self.key(UNKNOWN_FIELDS);
+            write_scalar(STANDARD.encode(bytes), self.out);
+        }
+    }
+
+    fn field(&mut self, field: &Field, occurrences: Span, depth: usize) -> Result<(), DataError> {
+        match field.shape {
+            Shape::Implicit | Shape::Optional | Shape::Required => self.value(field, occurrences, depth),
+            Shape::List | Shape::PackedList => self.list(field, occurrences, depth),
+            Shape::Map => self.map(self.types.entry_of(field), occurrences, depth),
+        }
+    }
+
+    fn value(&mut self, field: &Field, occurrences: Span, depth: usize) -> Result<(), DataError> {
+        match self.types.of(field) {
+            Some(message) => self.message(message, occurrences, depth)?,
+            None => write_value(field, self.last(occurrences), self.out)?,
+        }
+        self.check_size()
+    }
+
+    fn check_size(&self) -> Result<(), DataError> {
+        if self.out.len() > self.out_len_max {
+            Err(DataError::new(format!("at most {} MiB of JSON", OUTPUT_BYTES_MAX >> 20), "more"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn list(&mut self, field: &Field, occurrences: Span, depth: usize) -> Result<(), DataError> {
+        self.out.push(b'[');
+        for (index, at) in occurrences.enumerate() {
+            let Occurrence { is_packed, mut bytes, .. } = self.stack[at];
+            if !is_packed {
+                self.value(field, at..at + 1, depth).map_err(|error| error.in_item(index))?;
+                self.out.push(b',');
+            }
+            while is_packed && !bytes.is_empty() {
+                write_value(field, read(&mut bytes, field.number, field.wire_type).ok_or_else(|| field.mismatch(TRUNCATED))?, self.out)?;
+                self.out.push(b',');
+                self.check_size()?;
+            }
+        }
+        close(b']', self.out);
+        Ok(())
+    }
+
+    fn map(&mut self, entry: &MessageType, occurrences: Span, depth: usize) -> Result<(), DataError> {
+        self.out.push(b'{');
+        for at in occurrences {
+            let (all, start) = (self.scan(entry, at..at + 1)?, self.out.len());
+            self.value(&entry.fields[0], self.find(&all, 0), depth)?;
+            if entry.fields[0].kind != Kind::String {
+                self.out.insert(start, b'"');
+                self.out.push(b'"');
+            }
+            let key = start + 1..self.out.len() - 1;
+            self.out.push(b':');
+            self.value(&entry.fields[1], self.find(&all, 1), depth)
+                .map_err(|error| error.in_field(&String::from_utf8_lossy(&self.out[key])))?;
+            self.out.push(b',');
+            self.stack.truncate(all.start);
+        }
+        close(b'}', self.out);
+        Ok(())
+    }
+
+    fn any(&mut self, any: &MessageType, all: &Span, depth: usize) -> Result<(), DataError> {
+        let (url, content) = (self.last(self.find(all, 0)), self.find(all, 1).next_back().map_or(0..0, |last| last..last + 1));
+        self.key(TYPE_URL);
+        write_value(&any.fields[0], url, self.out)?;
+        self.out.push(b',');
+        match self.types.by_url(&String::from_utf8_lossy(url.bytes)) {
+            Some(message) if message.form == JsonForm::Object => {
+                self.scan(message, content).and_then(|all| self.members(message, all, depth))?
+            }
+            Some(message) => {
+                self.key("value");
+                self.message(message, content, depth)?;
+            }
+            None => self.unknown(content),
+        }
+        Ok(())
+    }
+
+    fn scalar_message(&mut self, form: ScalarForm, all: &Span) -> Option<()> {
+        let [first, second, third] = [0, 1, 2].map(|field| self.last(self.find(all, field)));
+        match form {
+            ScalarForm::Timestamp => well_known::write_timestamp(first.bits as i64, second.bits as i32, self.out),
+            ScalarForm::Duration => well_known::write_duration(first.bits as i64, second.bits as i32, self.out),
+            ScalarForm::Decimal => Decimal::from_bytes(first.bytes, third.bits as i32).map(|decimal| decimal.write(self.out)),
+            ScalarForm::FieldMask => {
+                let paths: Option<Vec<_>> = self.stack[all.clone()].iter().map(|path| str::from_utf8(path.bytes).ok()).collect();
+                well_known::write_field_mask(&paths?, self.out)
+            }
+        }
+    }
+}
+
+/// Reads the value that follows a field's key.
+fn read<'a>(input: &mut &'a [u8], number: u32, wire_type: WireType) -> Option<Occurrence<'a>> {
+    let mut value = Occurrence::default();
+    match wire_type {
+        WireType::Varint => value.bits = decode_varint(input).ok()?,
+        WireType::ThirtyTwoBit => value.bits = u32::from_le_bytes(input.split_off(..4)?.try_into().ok()?).into(),
+        WireType::SixtyFourBit => value.bits = u64::from_le_bytes(input.split_off(..8)?.try_into().ok()?),
+        WireType::LengthDelimited => {
+            let bytes_len = usize::try_from(decode_varint(input).ok()?).ok()?;
+            value.bytes = input.split_off(..bytes_len)?;
+        }
+        WireType::StartGroup => {
+            let before = *input;
+            skip_field(wire_type, number, input, DecodeContext::default()).ok()?;
+            value.bytes = &before[..before.len() - input.len() - key_len(number)];
+        }
+        WireType::EndGroup => return None,
+    }
+    Some(value)
+}
+
+/// Writes a value that is not a message.
+fn write_value(field: &Field, Occurrence { bits, bytes, .. }: Occurrence<'_>, out: &mut Vec<u8>) -> Result<(), DataError> {
+    let unzigzag = |bits: u64| (bits >> 1) as i64 ^ -((bits & 1) as i64);
+    let non_finite = |number: f64| number.to_string().replace("inf", "Infinity");
+    let (float, double) = (f32::from_bits(bits as u32), f64::from_bits(bits));
+    match &field.kind {
+        Kind::Int32 | Kind::Sfixed32 => write_scalar(bits as i32, out),
+        Kind::Int64 | Kind::Sfixed64 => write_scalar(bits as i64, out),
+        Kind::Uint32 | Kind::Fixed32 => write_scalar(bits as u32, out),
+        Kind::Uint64 | Kind::Fixed64 => write_scalar(bits, out),
+        Kind::Sint32 => write_scalar(unzigzag((bits as u32).into()), out),
+        Kind::Sint64 => write_scalar(unzigzag(bits), out),
+        Kind::Bool => write_scalar(bits != 0, out),
+        Kind::Float if float.is_finite() => write_scalar(float, out),
+        Kind::Float => write_scalar(non_finite(float.into()), out),
+        Kind::Double if double.is_finite() => write_scalar(double, out),
+        Kind::Double => write_scalar(non_finite(double), out),
+        Kind::String => write_scalar(str::from_utf8(bytes).map_err(|_| field.mismatch("invalid UTF-8"))?, out),
+        Kind::Bytes | Kind::Message(_) => write_scalar(STANDARD.encode(bytes), out),
+        Kind::Enum(_) if field.is_null_value() => out.extend_from_slice(b"null"),
+        Kind::Enum(values) => match values.get_value(bits as i32) {
+            Some(value) => write_scalar(value.name(), out),
+            None => write_scalar(bits as i32, out),
+        },
+    }
+    Ok(())
+}

@@ -1,0 +1,266 @@
+//! Converts JSON to Protobuf's binary encoding. Fields are written in number order, so equal keys hash to the same partition.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use prost_reflect::Kind;
+use prost_reflect::prost::encoding::{DecodeContext, WireType, decode_key, encode_key, encode_varint, skip_field};
+
+use super::types::{Field, MessageType, Shape, TYPE_URL, Types, UNKNOWN_FIELDS, deeper};
+use super::well_known::{JsonForm, scaled};
+use crate::schema::json::{Json, Member, boolean_cell};
+use crate::schema::{DataError, Scalars};
+
+pub(super) fn encode(types: &Types, indexes: &[usize], json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
+    let (message, json) = (types.at(indexes)?, Json::parse_data(json)?);
+    let mut encoder = Encoder { types, out };
+    if scalars == Scalars::Typed || json.members().is_empty() {
+        return encoder.message(message, &json, 0);
+    }
+    let typed = json.members().iter().map(|(name, cell)| match message.by_name.get(&**name).zip(cell.as_str()) {
+        Some((position, cell)) => (name.clone(), typed_cell(types, &message.fields[*position], cell)),
+        None => (name.clone(), cell.clone()),
+    });
+    encoder.message(message, &Json::Object(typed.collect()), 0)
+}
+
+/// Converts a CSV cell. An empty one leaves its field unset. Numbers can stay strings, as anywhere in Protobuf's JSON.
+fn typed_cell<'a>(types: &Types, field: &Field, cell: &'a str) -> Json<'a> {
+    let text = Json::String(cell.trim().into());
+    match (&field.kind, types.of(field)) {
+        _ if cell.is_empty() && field.shape != Shape::Required => Json::Null,
+        _ if field.is_repeated() => Json::parse(cell).unwrap_or(text),
+        (_, Some(wrapper)) if wrapper.form == JsonForm::Unwrapped => typed_cell(types, &wrapper.fields[0], cell),
+        (Kind::Message(_) | Kind::Enum(_), _) => Json::parse(cell).unwrap_or(text),
+        (Kind::Bool, _) => boolean_cell(cell.trim()).map_or(text, Json::Bool),
+        (Kind::String, _) => Json::String(cell.into()),
+        _ => text,
+    }
+}
+
+struct Encoder<'a> {
+    types: &'a Types,
+    out: &'a mut Vec<u8>,
+}
+
+impl Encoder<'_> {
+    fn message(&mut self, message: &MessageType, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+        let depth = deeper(depth)?;
+        match (message.form, json) {
+            (JsonForm::Value, _) => {
+                let position = match json {
+                    Json::Null => 0,
+                    Json::Number(_) => 1,
+                    Json::String(_) => 2,
+                    Json::Bool(_) => 3,
+                    Json::Object(_) => 4,
+                    Json::Array(_) => 5,
+                };
+                self.field(&message.fields[position], json, depth)
+            }
+            (JsonForm::Unwrapped, _) if json.members().is_empty() || message.fields[0].shape == Shape::Map => {
+                self.field(&message.fields[0], json, depth)
+            }
+            (JsonForm::Any, _) if json.get(TYPE_URL).is_some() => self.any(message, json, depth),
+            (_, Json::Object(members)) => self.members(message, &mut members.iter(), depth),
+            (JsonForm::Scalar(form), _) => numeral(json)
+                .and_then(|text| form.encode(text, self.out))
+                .ok_or_else(|| DataError::new(format!("{} (such as {})", message.name, form.example()), json.describe())),
+            (JsonForm::Object | JsonForm::Any | JsonForm::Unwrapped, _) => {
+                Err(DataError::new(format!("message {}", message.name), json.describe()))
+            }
+        }
+    }
+
+    fn members<'j>(
+        &mut self,
+        message: &MessageType,
+        members: &mut dyn Iterator<Item = &'j Member<'j>>,
+        depth: usize,
+    ) -> Result<(), DataError> {
+        let (mut values, mut oneofs, mut unknown) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        for (name, json) in members {
+            if name == UNKNOWN_FIELDS {
+                unknown.extend(unknown_fields(json)?);
+                continue;
+            }
+            let invalid = |expected: String, found: &str| DataError::new(expected, found).in_field(name);
+            let position =
+                *message.by_name.get(&**name).ok_or_else(|| invalid(format!("a field of {}", message.name), "an unknown name"))?;
+            let field = &message.fields[position];
+            let holds_null =
+                || !field.is_repeated() && (field.is_null_value() || self.types.of(field).is_some_and(|of| of.form == JsonForm::Value));
+            if *json == Json::Null && !holds_null() {
+                continue;
+            }
+            if values.insert(position, json).is_some() {
+                return Err(invalid("one value".to_owned(), "a second one"));
+            }
+            if let Some(other) = field.oneof.and_then(|oneof| oneofs.insert(oneof, name)) {
+                return Err(invalid(format!("no value, because '{other}' is in the same oneof"), &json.describe()));
+            }
+        }
+        if let Some(position) = message.required.iter().find(|position| !values.contains_key(position)) {
+            return Err(message.fields[*position].missing());
+        }
+        for (position, json) in values {
+            let field = &message.fields[position];
+            self.field(field, json, depth).map_err(|error| error.in_field(&field.name))?;
+        }
+        self.out.extend(unknown);
+        Ok(())
+    }
+
+    fn field(&mut self, field: &Field, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+        let start = self.out.len();
+        match (field.shape, json) {
+            (Shape::Optional | Shape::Required, _) => self.keyed(field, json, depth)?,
+            (Shape::Implicit, _) => {
+                let content = self.key(field.number, field.wire_type);
+                self.value(field, json, depth)?;
+                self.omit_default(start, content);
+            }
+            (Shape::List, Json::Array(items)) => {
+                for (index, item) in items.iter().enumerate() {
+                    self.keyed(field, item, depth).map_err(|error| error.in_item(index))?;
+                }
+            }
+            (Shape::PackedList, Json::Array(items)) => {
+                let content = self.key(field.number, WireType::LengthDelimited);
+                for (index, item) in items.iter().enumerate() {
+                    self.value(field, item, depth).map_err(|error| error.in_item(index))?;
+                }
+                self.insert_length(content);
+                self.omit_default(start, content);
+            }
+            (Shape::Map, Json::Object(members)) => {
+                for (key, value) in members {
+                    self.map_entry(field, key, value, depth).map_err(|error| error.in_field(key))?;
+                }
+            }
+            (Shape::List | Shape::PackedList, _) => return Err(DataError::new("an array", json.describe())),
+            (Shape::Map, _) => return Err(DataError::new("an object", json.describe())),
+        }
+        Ok(())
+    }
+
+    fn map_entry(&mut self, map: &Field, key: &str, value: &Json<'_>, depth: usize) -> Result<(), DataError> {
+        let (entry, content) = (self.types.entry_of(map), self.key(map.number, WireType::LengthDelimited));
+        let key = key.parse().ok().filter(|_| entry.fields[0].kind == Kind::Bool).map_or(Json::String(key.into()), Json::Bool);
+        self.keyed(&entry.fields[0], &key, depth)?;
+        self.keyed(&entry.fields[1], value, depth)?;
+        self.insert_length(content);
+        Ok(())
+    }
+
+    fn any(&mut self, any: &MessageType, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+        let url = json.get(TYPE_URL).unwrap_or(&Json::Null);
+        self.field(&any.fields[0], url, depth).map_err(|error| error.in_field(TYPE_URL))?;
+        let (start, content) = (self.out.len(), self.key(2, WireType::LengthDelimited));
+        let others: Vec<_> = json.members().iter().filter(|(name, _)| name != TYPE_URL).collect();
+        match (url.as_str().and_then(|url| self.types.by_url(url)), &others[..]) {
+            (Some(message), _) if message.form == JsonForm::Object => self.members(message, &mut others.iter().copied(), depth)?,
+            (Some(message), [(name, value)]) if name == "value" => {
+                self.message(message, value, depth).map_err(|error| error.in_field(name))?
+            }
+            (Some(message), _) => return Err(DataError::new(format!("the {} in a member named \"value\"", message.name), "other members")),
+            (None, []) => {}
+            (None, [(name, value)]) if name == UNKNOWN_FIELDS => {
+                self.out.extend(base64(value).ok_or_else(|| any.fields[1].mismatch(value.describe()))?)
+            }
+            (None, _) => return Err(DataError::new("a type that the schema declares or imports", url.describe()).in_field(TYPE_URL)),
+        }
+        self.insert_length(content);
+        self.omit_default(start, content);
+        Ok(())
+    }
+
+    fn keyed(&mut self, field: &Field, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+        self.key(field.number, field.wire_type);
+        self.value(field, json, depth)
+    }
+
+    fn value(&mut self, field: &Field, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+        let start = self.out.len();
+        match self.types.of(field) {
+            Some(message) => self.message(message, json, depth)?,
+            None => write_value(field, json, self.out).ok_or_else(|| field.mismatch(json.describe()))?,
+        }
+        match field.wire_type {
+            WireType::LengthDelimited => self.insert_length(start),
+            WireType::StartGroup => encode_key(field.number, WireType::EndGroup, self.out),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Writes a field's key and returns where its content starts.
+    fn key(&mut self, number: u32, wire_type: WireType) -> usize {
+        encode_key(number, wire_type, self.out);
+        self.out.len()
+    }
+
+    fn insert_length(&mut self, content: usize) {
+        let bytes_len = self.out.len() - content;
+        encode_varint(bytes_len as u64, self.out);
+        self.out[content..].rotate_left(bytes_len);
+    }
+
+    /// Removes the field at `start` if it is zero or has length zero.
+    fn omit_default(&mut self, start: usize, content: usize) {
+        if self.out[content..].iter().all(|byte| *byte == 0) {
+            self.out.truncate(start);
+        }
+    }
+}
+
+/// Writes a value that is not a message, without a length.
+fn write_value(field: &Field, json: &Json<'_>, out: &mut Vec<u8>) -> Option<()> {
+    let integer = || numeral(json).and_then(|text| text.parse::<i128>().ok().or_else(|| scaled(text, 0)));
+    let int32 = || i32::try_from(integer()?).ok().map(i64::from);
+    let zigzag = |number: i64| (number << 1 ^ number >> 63) as u64;
+    let is_non_finite = || matches!(json.as_str(), Some("NaN" | "Infinity" | "-Infinity"));
+    let bits = match (&field.kind, json) {
+        (Kind::String, _) => return json.as_str().map(|text| out.extend_from_slice(text.as_bytes())),
+        (Kind::Bytes, _) => return base64(json).map(|bytes| out.extend(bytes)),
+        (Kind::Enum(_), Json::Null) if field.is_null_value() => 0,
+        (Kind::Enum(values), Json::String(name)) => values.get_value_by_name(name)?.number() as u64,
+        (Kind::Int32 | Kind::Sfixed32 | Kind::Enum(_), _) => int32()? as u64,
+        (Kind::Int64 | Kind::Sfixed64, _) => i64::try_from(integer()?).ok()? as u64,
+        (Kind::Uint32 | Kind::Fixed32, _) => u32::try_from(integer()?).ok()?.into(),
+        (Kind::Uint64 | Kind::Fixed64, _) => integer()?.try_into().ok()?,
+        (Kind::Sint32, _) => zigzag(int32()?),
+        (Kind::Sint64, _) => zigzag(integer()?.try_into().ok()?),
+        (Kind::Float, _) => numeral(json)?.parse::<f32>().ok().filter(|number| number.is_finite() || is_non_finite())?.to_bits().into(),
+        (Kind::Double, _) => numeral(json)?.parse::<f64>().ok().filter(|number| number.is_finite() || is_non_finite())?.to_bits(),
+        (Kind::Bool, Json::Bool(value)) => u64::from(*value),
+        (Kind::Bool | Kind::Message(_), _) => return None,
+    };
+    match field.wire_type {
+        WireType::ThirtyTwoBit => out.extend((bits as u32).to_le_bytes()),
+        WireType::SixtyFourBit => out.extend(bits.to_le_bytes()),
+        _ => encode_varint(bits, out),
+    }
+    Some(())
+}
+
+fn numeral<'a>(json: &'a Json<'_>) -> Option<&'a str> {
+    if let Json::Number(text) = json { Some(text) } else { json.as_str() }
+}
+
+fn base64(json: &Json<'_>) -> Option<Vec<u8>> {
+    let text = json.as_str()?.trim_end_matches('=');
+    STANDARD_NO_PAD.decode(text).or_else(|_| URL_SAFE_NO_PAD.decode(text)).ok()
+}
+
+fn unknown_fields(json: &Json<'_>) -> Result<Vec<u8>, DataError> {
+    let invalid = || DataError::new("encoded Protobuf fields in base64", json.describe()).in_field(UNKNOWN_FIELDS);
+    let bytes = base64(json).ok_or_else(invalid)?;
+    let mut rest = &bytes[..];
+    while !rest.is_empty() {
+        let (number, wire_type) = decode_key(&mut rest).map_err(|_| invalid())?;
+        skip_field(wire_type, number, &mut rest, DecodeContext::default()).map_err(|_| invalid())?;
+    }
+    Ok(bytes)
+}

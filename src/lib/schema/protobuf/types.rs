@@ -1,0 +1,163 @@
+//! The message types of a schema, in tables that the encoder and the decoder can walk without reference counting.
+
+use std::collections::HashMap;
+
+use prost_reflect::prost::encoding::WireType;
+use prost_reflect::{FileDescriptor, Kind, MessageDescriptor};
+
+use super::print::type_name;
+use super::well_known::JsonForm;
+use crate::schema::DataError;
+
+/// How deep the messages of a record may nest, as in Google's parsers.
+const DEPTH_MAX: usize = 100;
+/// The JSON member that holds, in base64, the fields that the schema does not declare.
+pub(super) const UNKNOWN_FIELDS: &str = "@unknown";
+/// The JSON member that holds the type URL of an `Any`.
+pub(super) const TYPE_URL: &str = "@type";
+
+/// The messages of a file and its imports. They refer to each other by their position in `messages`.
+pub(super) struct Types {
+    messages: Vec<MessageType>,
+    by_name: HashMap<String, usize>,
+    top_level: Vec<usize>,
+}
+
+pub(super) struct MessageType {
+    pub name: String,
+    pub form: JsonForm,
+    /// Fields and extensions, sorted by number.
+    pub fields: Vec<Field>,
+    /// Positions in `fields`, by name and by JSON name.
+    pub by_name: HashMap<String, usize>,
+    /// The positions of the fields that cannot be unset: they are required, or default to zero or empty.
+    pub always_set: Vec<usize>,
+    pub required: Vec<usize>,
+    nested: Vec<usize>,
+}
+
+pub(super) struct Field {
+    /// Needs no escaping in JSON. An extension has its full name in brackets.
+    pub name: String,
+    pub number: u32,
+    pub kind: Kind,
+    /// The wire type of one value.
+    pub wire_type: WireType,
+    pub shape: Shape,
+    pub oneof: Option<i32>,
+    message: Option<usize>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Shape {
+    /// A proto3 field without presence.
+    Implicit,
+    Optional,
+    Required,
+    List,
+    PackedList,
+    Map,
+}
+
+impl Types {
+    pub fn new(file: &FileDescriptor) -> Types {
+        let pool = file.parent_pool();
+        let by_name: HashMap<_, _> = pool.all_messages().map(|message| message.full_name().to_owned()).zip(0..).collect();
+        let messages = pool.all_messages().map(|message| MessageType::new(&message, &by_name)).collect();
+        Types { messages, top_level: file.messages().map(|message| by_name[message.full_name()]).collect(), by_name }
+    }
+
+    /// Returns the message at these message indexes. An empty list means the first.
+    pub fn at(&self, indexes: &[usize]) -> Result<&MessageType, DataError> {
+        let (first, rest) = indexes.split_first().unwrap_or((&0, &[]));
+        let child = |parent: &usize, index: &usize| self.messages[*parent].nested.get(*index);
+        let found = self.top_level.get(*first).and_then(|outermost| rest.iter().try_fold(outermost, child));
+        found.map(|at| &self.messages[*at]).ok_or_else(|| DataError::new("the indexes of a message in the schema", format!("{indexes:?}")))
+    }
+
+    /// Returns the type of a message, group or map field.
+    pub fn of(&self, field: &Field) -> Option<&MessageType> {
+        field.message.map(|at| &self.messages[at])
+    }
+
+    /// Returns the type of a map's entries, which has a key and a value field.
+    pub fn entry_of(&self, map: &Field) -> &MessageType {
+        self.of(map).expect("a map is a repeated message")
+    }
+
+    pub fn by_url(&self, url: &str) -> Option<&MessageType> {
+        self.by_name.get(url.rsplit('/').next()?).map(|at| &self.messages[*at])
+    }
+}
+
+impl MessageType {
+    fn new(message: &MessageDescriptor, positions: &HashMap<String, usize>) -> MessageType {
+        // Fields and extensions have the same methods but share no public trait.
+        macro_rules! field {
+            ($field:ident, $name:expr) => {{
+                let shape = match $field.cardinality() {
+                    _ if $field.is_map() && $field.kind().as_message().is_some_and(|entry| entry.fields().len() == 2) => Shape::Map,
+                    _ if $field.is_packed() => Shape::PackedList,
+                    prost_reflect::Cardinality::Repeated => Shape::List,
+                    prost_reflect::Cardinality::Required => Shape::Required,
+                    prost_reflect::Cardinality::Optional if $field.supports_presence() => Shape::Optional,
+                    prost_reflect::Cardinality::Optional => Shape::Implicit,
+                };
+                let (kind, oneof) = ($field.kind(), $field.field_descriptor_proto().oneof_index);
+                let oneof = oneof.filter(|_| !$field.field_descriptor_proto().proto3_optional());
+                let wire_type = if $field.is_group() { WireType::StartGroup } else { kind.wire_type() };
+                let message = kind.as_message().map(|message| positions[message.full_name()]);
+                (
+                    Field { name: $name.to_owned(), number: $field.number(), kind, wire_type, shape, oneof, message },
+                    $field.json_name().to_owned(),
+                )
+            }};
+        }
+        let extensions = message.extensions().filter(|_| !message.is_map_entry()).map(|field| field!(field, field.json_name()));
+        let mut fields: Vec<_> = message.fields().map(|field| field!(field, field.name())).chain(extensions).collect();
+        fields.sort_by_key(|(field, _)| field.number);
+        let (fields, json_names): (Vec<Field>, Vec<String>) = fields.into_iter().unzip();
+        MessageType {
+            name: message.full_name().to_owned(),
+            form: JsonForm::of(message, &fields),
+            by_name: json_names.into_iter().zip(0..).chain(fields.iter().map(|field| field.name.clone()).zip(0..)).collect(),
+            always_set: (0..fields.len()).filter(|at| fields[*at].shape != Shape::Optional).collect(),
+            required: (0..fields.len()).filter(|at| fields[*at].shape == Shape::Required).collect(),
+            nested: message.child_messages().map(|nested| positions[nested.full_name()]).collect(),
+            fields,
+        }
+    }
+}
+
+impl Field {
+    pub fn is_repeated(&self) -> bool {
+        matches!(self.shape, Shape::List | Shape::PackedList | Shape::Map)
+    }
+
+    pub fn is_null_value(&self) -> bool {
+        self.kind.as_enum().is_some_and(|values| values.full_name() == "google.protobuf.NullValue")
+    }
+
+    /// Returns the error for one value that does not have this field's type.
+    #[cold]
+    pub fn mismatch(&self, found: impl Into<String>) -> DataError {
+        let expected = match &self.kind {
+            Kind::Enum(values) => {
+                let names: Vec<_> = values.values().map(|value| value.name().to_owned()).collect();
+                format!("enum {} ({})", values.full_name(), crate::schema::error::excerpt(&names.join(", ")))
+            }
+            Kind::Bytes => "bytes (base64 in JSON)".to_owned(),
+            kind => type_name(kind).trim_start_matches('.').to_owned(),
+        };
+        DataError::new(expected, found)
+    }
+
+    pub fn missing(&self) -> DataError {
+        self.mismatch("no value for this required field").in_field(&self.name)
+    }
+}
+
+/// Returns the depth of a message inside one at `depth`.
+pub(super) fn deeper(depth: usize) -> Result<usize, DataError> {
+    if depth < DEPTH_MAX { Ok(depth + 1) } else { Err(DataError::new(format!("at most {DEPTH_MAX} levels of nested messages"), "more")) }
+}
