@@ -4,6 +4,7 @@
 mod acl;
 mod authorizer;
 mod jaas;
+pub(crate) mod jwt;
 mod quota;
 mod rates;
 mod sasl;

@@ -59,7 +59,7 @@ pub enum StartError {
         error: io::Error,
     },
     /// `sasl.enabled.mechanisms` names an unsupported mechanism.
-    #[error("sasl.enabled.mechanisms: unsupported mechanism {name}; expected PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")]
+    #[error("sasl.enabled.mechanisms: unsupported mechanism {name}; expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")]
     NoSuchLogin {
         /// The configured value.
         name: String,

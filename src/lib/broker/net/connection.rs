@@ -76,11 +76,12 @@ pub async fn serve(node: Arc<Node>, listener: Arc<Listener>, stream: Arc<TcpStre
             line
         }
     };
+    let mut login_ends = None;
     if !cx.listener.sasl.is_empty() {
         let Some(entered) = login::admit(cx, &mut line).await else { return };
-        cx = entered;
+        (cx, login_ends) = entered;
     }
-    run(cx, line, Way::Client, limits).await;
+    run(cx, line, Way::Client, limits, login_ends).await;
 }
 
 /// Performs the TLS handshake with a client. Returns `None` if it fails or times out.
@@ -105,12 +106,12 @@ pub async fn serve_inside(node: Arc<Node>, stream: Arc<TcpStream>, tls: Option<B
     };
     let Some(first) = node.listeners.first().cloned() else { return };
     let cx = Context { inside: true, peer: peer_id, ..Context::of_client(node, first, peer.ip(), local_addr) };
-    run(cx, Line::new(stream, tls), Way::Inside(gate), Limits { frame_bytes_max: limits::ANSWER_BYTES_MAX, idle_max: None }).await;
+    run(cx, Line::new(stream, tls), Way::Inside(gate), Limits { frame_bytes_max: limits::ANSWER_BYTES_MAX, idle_max: None }, None).await;
 }
 
-async fn run(cx: Context, line: Line, way: Way, limits: Limits) {
+async fn run(cx: Context, line: Line, way: Way, limits: Limits, login_ends: Option<Instant>) {
     let mut connection = Connection {
-        login_ends: login::runs_out_at(&cx).filter(|_| matches!(way, Way::Client)),
+        login_ends,
         inbox: Inbox::new(matches!(way, Way::Client).then_some(&cx.node.request_memory)),
         cx: Arc::new(cx),
         line,
@@ -426,8 +427,7 @@ impl Connection {
             return Err(close_connection(&self.cx, CloseReason::LoginOver).into());
         }
         self.flush().await?;
-        login::renew(&self.cx, &mut self.line, &mut self.inbox.bytes, frame).await?;
-        self.login_ends = login::runs_out_at(&self.cx);
+        self.login_ends = login::renew(&self.cx, &mut self.line, &mut self.inbox.bytes, frame).await?;
         Ok(())
     }
 

@@ -6,8 +6,10 @@ use crate::access::{DeclaredUsers, SaslMechanism};
 use crate::broker::config::listeners::{ListenerConfig, MECHANISMS, Protocol, declared_in, set, settings_of};
 use crate::broker::config::{Advertised, ServerConfig};
 use crate::broker::error::StartError;
+use crate::client::LoginMechanism;
 use crate::config::{Settings, items_of};
 
+use super::oauth::TokenValidator;
 use super::tls::Tls;
 
 /// What holds for the clients of one listener.
@@ -17,9 +19,11 @@ pub struct Listener {
     /// What they are told of this node; without it what they reached.
     pub advertise: Option<Advertised>,
     /// How they log in; where there is no way they need not.
-    pub sasl: Vec<SaslMechanism>,
+    pub sasl: Vec<LoginMechanism>,
     /// Who logs in by PLAIN there, in place of the cluster's users.
     pub declared: Option<DeclaredUsers>,
+    /// Present if OAUTHBEARER is enabled.
+    pub tokens: Option<TokenValidator>,
     /// How they speak TLS; without it they do not.
     pub tls: Option<Tls>,
 }
@@ -31,16 +35,18 @@ impl Listener {
         let read = |ListenerConfig { name, advertise, .. }| {
             let (protocol, settings) = (Protocol::of(&config.settings, &name)?, settings_of(&config.settings, &name));
             let sasl = if protocol.logs_in { sasl_of(&settings)? } else { Vec::new() };
-            let declared = declared_in(&settings, &name)?.filter(|_| sasl.contains(&SaslMechanism::Plain));
+            let declared = declared_in(&settings, &name)?.filter(|_| sasl.contains(&LoginMechanism::Password(SaslMechanism::Plain)));
+            let tokens = sasl.contains(&LoginMechanism::OAuthBearer).then(|| TokenValidator::new(&settings));
+            let tokens = tokens.transpose().map_err(|why| StartError::Failed(format!("listener {name}: {why}")))?;
             let tls = protocol.has_tls.then(|| Tls::read(settings)).transpose().map_err(StartError::Tls)?;
-            Ok(Arc::new(Listener { name, advertise, sasl, declared, tls }))
+            Ok(Arc::new(Listener { name, advertise, sasl, declared, tokens, tls }))
         };
         config.listeners().into_iter().map(read).collect()
     }
 
     /// Whether anybody gets in there while the cluster has no users.
     pub(crate) fn needs_no_users(&self) -> bool {
-        self.sasl.is_empty() || self.declared.as_ref().is_some_and(|users| !users.is_empty())
+        self.sasl.is_empty() || self.tokens.is_some() || self.declared.as_ref().is_some_and(|users| !users.is_empty())
     }
 
     /// Whether a client there can be somebody: by a login, or by a certificate.
@@ -49,10 +55,10 @@ impl Listener {
     }
 }
 
-fn sasl_of(settings: &Settings) -> Result<Vec<SaslMechanism>, StartError> {
+fn sasl_of(settings: &Settings) -> Result<Vec<LoginMechanism>, StartError> {
     let no_such = |name: &str| StartError::NoSuchLogin { name: name.to_owned() };
-    let ways = items_of(settings, MECHANISMS).map(|name| SaslMechanism::of_name(name).ok_or_else(|| no_such(name)));
-    let ways: Vec<SaslMechanism> = ways.collect::<Result<_, _>>()?;
+    let ways = items_of(settings, MECHANISMS).map(|name| LoginMechanism::of_name(name).ok_or_else(|| no_such(name)));
+    let ways: Vec<LoginMechanism> = ways.collect::<Result<_, _>>()?;
     // Commas alone are a list that has lost its names, and no wish to let everybody in.
     if ways.is_empty() { Err(no_such(&format!("'{}'", set(settings, MECHANISMS).unwrap_or_default()))) } else { Ok(ways) }
 }

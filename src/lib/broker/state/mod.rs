@@ -3,6 +3,7 @@
 pub mod features;
 pub mod listener;
 pub mod metadata;
+pub mod oauth;
 pub mod peers;
 pub mod producer_ids;
 pub mod quotas;

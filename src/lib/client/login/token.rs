@@ -13,8 +13,8 @@ use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use crate::access::Password;
 use crate::client::aside::aside;
 use crate::client::error::ClientError;
-use crate::client::security::SecurityConfig;
 use crate::client::security::trust::provider;
+use crate::client::security::{SecurityConfig, TrustStore};
 use crate::config::text;
 
 /// How long a provider may take, all in all.
@@ -127,6 +127,23 @@ impl Kept {
     }
 }
 
+impl TrustStore {
+    /// Returns an HTTP client for the OAuth provider at `url`. It follows no redirects.
+    pub(crate) fn http_agent(&self, url: &str, timeout: Duration) -> std::io::Result<ureq::Agent> {
+        let mut tls = TlsConfig::builder().unversioned_rustls_crypto_provider(provider());
+        let is_encrypted = url.starts_with("https:");
+        if is_encrypted {
+            let trusted = self.read()?.certificates;
+            tls = tls.root_certs(RootCerts::Specific(Arc::new(trusted.iter().map(|der| Certificate::from_der(der).to_owned()).collect())));
+        }
+        // The secret goes to the place that was named and to no other: a proxy of the environment carries only what it cannot read.
+        let proxy = ureq::Proxy::try_from_env().filter(|_| is_encrypted);
+        let agent = ureq::Agent::config_builder().proxy(proxy).max_redirects(0).http_status_as_error(false).timeout_global(Some(timeout));
+        let agent = agent.user_agent(concat!("klog/", env!("CARGO_PKG_VERSION"))).accept("application/json").tls_config(tls.build());
+        Ok(agent.build().new_agent())
+    }
+}
+
 /// Blocks.
 fn ask(config: &SecurityConfig, url: &str) -> Result<Granted, ClientError> {
     let (oauth, asked_at) = (&config.oauth, Instant::now());
@@ -134,20 +151,11 @@ fn ask(config: &SecurityConfig, url: &str) -> Result<Granted, ClientError> {
     if id.is_empty() || secret.is_empty() {
         return Err(ClientError::Usage(NO_CLIENT));
     }
-    let mut tls = TlsConfig::builder().unversioned_rustls_crypto_provider(provider());
-    let is_encrypted = url.starts_with("https:");
-    if is_encrypted {
-        let trusted = oauth.trusted.read().map_err(|error| no_token(url, error))?.certificates;
-        tls = tls.root_certs(RootCerts::Specific(Arc::new(trusted.iter().map(|der| Certificate::from_der(der).to_owned()).collect())));
-    }
-    // The secret goes to the place that was named and to no other: a proxy of the environment carries only what it cannot read.
-    let proxy = ureq::Proxy::try_from_env().filter(|_| is_encrypted);
-    let agent = ureq::Agent::config_builder().proxy(proxy).max_redirects(0).http_status_as_error(false).timeout_global(Some(ASKING_MAX));
-    let agent = agent.user_agent(concat!("klog/", env!("CARGO_PKG_VERSION"))).accept("application/json").tls_config(tls.build());
+    let agent = oauth.trusted.http_agent(url, ASKING_MAX).map_err(|error| no_token(url, error))?;
     let encoded = |text: &str| if oauth.is_url_encoded { form_encoded(text) } else { text.to_owned() };
     let login = format!("Basic {}", STANDARD.encode(format!("{}:{}", encoded(id), encoded(secret))));
     let scope = if oauth.scope.is_empty() { String::new() } else { format!("&scope={}", encoded(&oauth.scope)) };
-    let request = agent.build().new_agent().post(url).header("Authorization", login).content_type("application/x-www-form-urlencoded");
+    let request = agent.post(url).header("Authorization", login).content_type("application/x-www-form-urlencoded");
     let mut answer = request.send(format!("grant_type=client_credentials{scope}")).map_err(|error| no_token(url, error))?;
     let body = answer.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec().map_err(|error| no_token(url, error))?;
     let (status, body) = (answer.status(), serde_json::from_slice(&body).unwrap_or(Value::Null));

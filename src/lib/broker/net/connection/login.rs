@@ -10,7 +10,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use tokio::time::Instant;
 
-use crate::access::{Login, LoginStep, SaslMechanism, ScramError};
+use crate::access::jwt::parse_bearer_message;
+use crate::access::{Login, LoginStep, ScramError};
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::dispatch;
@@ -18,6 +19,7 @@ use crate::broker::api::reply::{Close, Reply, Responder, close_connection};
 use crate::broker::state::request_memory::UNCOUNTED_BYTES;
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::CloseReason;
+use crate::client::LoginMechanism;
 use crate::types::limits;
 use crate::wire::api::ApiKey;
 use crate::wire::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
@@ -36,27 +38,22 @@ const LOGIN_MAX: Duration = Duration::from_secs(60);
 /// How long somebody waits who failed, so that nobody tries many passwords (`connection.failed.authentication.delay.ms`).
 const FAILED_REST: Duration = Duration::from_millis(100);
 
-/// Lets a client log in; `None` where it does not, and the connection is to end.
-pub async fn admit(cx: Context, line: &mut Line) -> Option<Context> {
-    let user = visit(&cx, line, &mut BytesMut::new(), None).await.ok()?;
-    Some(Context { user: user.into(), ..cx })
+/// Authenticates a client, and returns when its session expires, if ever. Returns `None` if the connection must be closed.
+pub async fn admit(cx: Context, line: &mut Line) -> Option<(Context, Option<Instant>)> {
+    let (user, expiry) = visit(&cx, line, &mut BytesMut::new(), None).await.ok()?;
+    Some((Context { user: user.into(), ..cx }, expiry))
 }
 
 /// Lets a client whose login runs out log in again, as the user that it is (KIP-368). `handshake` is its first frame for that, and `inbox`
-/// what has come since.
-pub async fn renew(cx: &Context, line: &mut Line, inbox: &mut BytesMut, handshake: Bytes) -> Result<(), Close> {
-    visit(cx, line, inbox, Some(handshake)).await.map(drop)
+/// what has come since. Returns when the new session expires.
+pub async fn renew(cx: &Context, line: &mut Line, inbox: &mut BytesMut, handshake: Bytes) -> Result<Option<Instant>, Close> {
+    visit(cx, line, inbox, Some(handshake)).await.map(|(_, expiry)| expiry)
 }
 
-/// When a login runs out that is made now; `None` where logins hold as long as their connections.
-pub fn runs_out_at(cx: &Context) -> Option<Instant> {
-    let lifetime_ms = cx.node.settings().connections_reauth_ms_max.filter(|_| !cx.listener.sasl.is_empty())?;
-    Instant::now().checked_add(Duration::from_millis(lifetime_ms))
-}
-
-async fn visit(cx: &Context, line: &mut Line, inbox: &mut BytesMut, renewal: Option<Bytes>) -> Result<String, Close> {
+async fn visit(cx: &Context, line: &mut Line, inbox: &mut BytesMut, renewal: Option<Bytes>) -> Result<(String, Option<Instant>), Close> {
     let cx = Arc::new(Context { is_at_door: true, ..cx.clone() });
-    let visitor = Visitor { cx, line, inbox, outbox: Outbox::default(), chosen: None, is_known: renewal.is_some() };
+    let lifetime = cx.node.settings().connections_reauth_ms_max.map(Duration::from_millis);
+    let visitor = Visitor { cx, line, inbox, outbox: Outbox::default(), chosen: None, is_known: renewal.is_some(), lifetime };
     tokio::time::timeout(LOGIN_MAX, visitor.log_in(renewal)).await.map_err(|_| Close)?
 }
 
@@ -68,30 +65,47 @@ struct Visitor<'a> {
     chosen: Option<Chosen>,
     /// Whether it has logged in before over this connection.
     is_known: bool,
+    /// The session lifetime: `connections.max.reauth.ms`, or less if the token expires earlier.
+    lifetime: Option<Duration>,
 }
 
 /// How a client logs in.
 struct Chosen {
-    login: Login,
-    mechanism: SaslMechanism,
+    stage: Stage,
+    mechanism: LoginMechanism,
     /// Its messages come without a header, as before there was SaslAuthenticate (KIP-152).
     bare: bool,
 }
 
+/// The result of one SASL message, with the bytes of the response.
+enum Outcome {
+    Authenticated(String, Bytes),
+    Challenge(Stage, Bytes),
+}
+
+/// What the client sends next.
+enum Stage {
+    Password(Login),
+    Token,
+    /// The acknowledgement of a token's rejection (RFC 7628, section 3.2.3).
+    Rejected,
+}
+
 impl Visitor<'_> {
     /// Gives who the client is. `first` is a frame of it that has come already.
-    async fn log_in(mut self, mut first: Option<Bytes>) -> Result<String, Close> {
+    async fn log_in(mut self, mut first: Option<Bytes>) -> Result<(String, Option<Instant>), Close> {
         for _ in 0..limits::LOGIN_MESSAGES_MAX {
             let frame = match first.take() {
                 Some(frame) => frame,
                 None => self.receive().await?,
             };
+            self.cx.node.peers.faults().pass_clients().await;
             let user = match self.chosen.take() {
                 Some(chosen) if chosen.bare => self.bare(chosen, &frame).await?,
                 chosen => self.request(chosen, frame).await?,
             };
             if let Some(user) = user {
-                return Ok(user);
+                return Ok((user, self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime))));
             }
         }
         Err(close_connection(&self.cx, CloseReason::NoLogin))
@@ -117,11 +131,11 @@ impl Visitor<'_> {
                 self.send().await?;
                 Ok(None)
             }
-            (ApiKey::SaslHandshake, _) => {
+            (ApiKey::SaslHandshake, None | Some(Chosen { stage: Stage::Password(_) | Stage::Token, .. })) => {
                 let encoding = api.checked_version(version).map_err(|_| Close)?;
                 let request = SaslHandshakeRequest::get(encoding, &mut body).map_err(|_| Close)?;
                 let offered = &self.cx.listener.sasl;
-                let mechanism = SaslMechanism::of_name(&request.mechanism).filter(|mechanism| offered.contains(mechanism));
+                let mechanism = LoginMechanism::of_name(&request.mechanism).filter(|mechanism| offered.contains(mechanism));
                 let error = if mechanism.is_some() { ErrorCode::None } else { ErrorCode::UnsupportedSaslMechanism };
                 let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
                 responder().send_unthrottled(&cx, &SaslHandshakeResponse { error_code: error.code(), mechanisms }, &[], answers);
@@ -130,19 +144,23 @@ impl Visitor<'_> {
                 }
                 self.send().await?;
                 let mechanism = mechanism.ok_or(Close)?;
-                self.chosen = Some(Chosen { login: Login::begin(mechanism), mechanism, bare: version == 0 });
+                let stage = match mechanism {
+                    LoginMechanism::Password(mechanism) => Stage::Password(Login::begin(mechanism)),
+                    LoginMechanism::OAuthBearer => Stage::Token,
+                };
+                self.chosen = Some(Chosen { stage, mechanism, bare: version == 0 });
                 Ok(None)
             }
             (ApiKey::SaslAuthenticate, Some(chosen)) => {
                 let encoding = api.checked_version(version).map_err(|_| Close)?;
                 let request = SaslAuthenticateRequest::get(encoding, &mut body).map_err(|_| Close)?;
                 let (mechanism, responder) = (chosen.mechanism, responder());
-                let stepped = self.step(chosen, &request.auth_bytes).await.inspect_err(|error| self.tell_refused(error));
+                let stepped = self.step(chosen, &request.auth_bytes).await;
                 let failed = stepped.is_err();
                 let (user, response) = match stepped {
                     Ok((user, auth_bytes)) => {
-                        let lifetime_ms = user.as_ref().and(self.cx.node.settings().connections_reauth_ms_max);
-                        let session_lifetime_ms = lifetime_ms.map_or(0, u64::cast_signed);
+                        let lifetime = user.as_ref().and(self.lifetime).unwrap_or_default();
+                        let session_lifetime_ms = i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX);
                         (user, SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..SaslAuthenticateResponse::default() })
                     }
                     Err(_) => {
@@ -178,7 +196,7 @@ impl Visitor<'_> {
     }
 
     async fn bare(&mut self, chosen: Chosen, message: &[u8]) -> Result<Option<String>, Close> {
-        let Ok((user, answer)) = self.step(chosen, message).await.inspect_err(|error| self.tell_refused(error)) else {
+        let Ok((user, answer)) = self.step(chosen, message).await else {
             tokio::time::sleep(FAILED_REST).await;
             return Err(Close);
         };
@@ -189,20 +207,54 @@ impl Visitor<'_> {
 
     /// Takes the client's next message; gives who it is, once that is known, and what it is told.
     async fn step(&mut self, chosen: Chosen, message: &[u8]) -> Result<(Option<String>, Bytes), ScramError> {
+        let stepped = match chosen.stage {
+            Stage::Password(login) => self.step_password(login, message).await,
+            Stage::Token => self.step_token(message).await,
+            // The reason has been logged.
+            Stage::Rejected => return Err(ScramError::Password),
+        };
+        match stepped.inspect_err(|error| self.tell_refused(error))? {
+            Outcome::Authenticated(user, response) => Ok((Some(user), response)),
+            Outcome::Challenge(stage, challenge) => {
+                self.chosen = Some(Chosen { stage, ..chosen });
+                Ok((None, challenge))
+            }
+        }
+    }
+
+    async fn step_token(&mut self, message: &[u8]) -> Result<Outcome, ScramError> {
+        let (authorization_id, token) = parse_bearer_message(message).ok_or(ScramError::Malformed("message"))?;
+        let validator = self.cx.listener.tokens.as_ref().expect("a listener that offers OAUTHBEARER has a validator");
+        let (user, valid_for) = match Box::pin(validator.validate(token)).await {
+            Ok(valid) => valid,
+            Err(error) => {
+                self.tell_failed(error.to_string());
+                return Ok(Outcome::Challenge(Stage::Rejected, Bytes::from_static(br#"{"status":"invalid_token"}"#)));
+            }
+        };
+        if authorization_id.is_some_and(|id| id != user) || self.is_known && *user != *self.cx.user {
+            return Err(ScramError::ForAnother);
+        }
+        self.lifetime = Some(self.lifetime.map_or(valid_for, |max| max.min(valid_for)));
+        Ok(Outcome::Authenticated(user, Bytes::new()))
+    }
+
+    async fn step_password(&mut self, login: Login, message: &[u8]) -> Result<Outcome, ScramError> {
         let image = self.cx.node.image();
         let known = |user: &str, mechanism| image.access().credential(user, mechanism).cloned();
-        match chosen.login.step(message, &nonce(), known)? {
-            LoginStep::Challenge(login, answer) => {
-                self.chosen = Some(Chosen { login, ..chosen });
-                Ok((None, answer.into()))
-            }
+        match login.step(message, &nonce(), known)? {
+            LoginStep::Challenge(login, answer) => Ok(Outcome::Challenge(Stage::Password(login), answer.into())),
             LoginStep::Proven(user, _) | LoginStep::Claimed(user, _) if self.is_known && *user != *self.cx.user => {
                 Err(ScramError::ForAnother)
             }
-            LoginStep::Proven(user, answer) => Ok((Some(user), answer.into())),
+            LoginStep::Proven(user, answer) => Ok(Outcome::Authenticated(user, answer.into())),
             LoginStep::Claimed(user, password) => {
                 if let Some(declared) = &self.cx.listener.declared {
-                    return if declared.has(&user, &password) { Ok((Some(user), Bytes::new())) } else { Err(ScramError::Password) };
+                    return if declared.has(&user, &password) {
+                        Ok(Outcome::Authenticated(user, Bytes::new()))
+                    } else {
+                        Err(ScramError::Password)
+                    };
                 }
                 // Who has changed the password for one mechanism means it: the one before is to let nobody in here.
                 let newest = image.access().credentials.get(&user).and_then(|credentials| credentials.last());
@@ -212,7 +264,7 @@ impl Visitor<'_> {
                 // Nor must those who have given up stay in line, when each of them is back with another connection.
                 let checked = Presence::new(None).wait_for(self.line.socket(), check).await;
                 match checked {
-                    Ok(Some(true)) => Ok((Some(user), Bytes::new())),
+                    Ok(Some(true)) => Ok(Outcome::Authenticated(user, Bytes::new())),
                     Ok(Some(false)) => Err(ScramError::Password),
                     Ok(None) | Err(_) => Err(ScramError::Refused("the password was not checked in time".to_owned())),
                 }

@@ -1,0 +1,159 @@
+//! Validates the OAUTHBEARER tokens of one listener (KIP-768), and reloads the issuer's keys as they rotate.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use percent_encoding::percent_decode_str;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, sleep_until};
+
+use crate::access::jwt::{ExpectedClaims, KeySet, TokenError};
+use crate::access::{Password, jaas_options};
+use crate::broker::config::listeners::set;
+use crate::broker::runtime::supervisor::spawn_blocking_isolated;
+use crate::client::{StoreSource, TrustStore};
+use crate::config::{self, JAAS, Scope, Settings};
+
+const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const JWKS_BYTES_MAX: u64 = 1 << 20;
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Limits the requests to the issuer that clients can cause with forged tokens.
+const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+
+/// The token config and cached keys of a listener.
+pub struct TokenValidator {
+    expected: ExpectedClaims,
+    source: Arc<KeySource>,
+    refresh_interval: Duration,
+    cache: watch::Sender<Cache>,
+    /// When the last load began. Held during a load, so that concurrent clients share one.
+    loading: Mutex<Instant>,
+}
+
+struct Cache {
+    keys: Arc<KeySet>,
+    refresh_at: Instant,
+    is_failing: bool,
+}
+
+enum KeySource {
+    File(PathBuf),
+    Url(String, ureq::Agent),
+}
+
+impl TokenValidator {
+    /// Reads a listener's configs and loads the keys. Blocks. An unreachable URL is only logged, because the issuer may start later.
+    pub fn new(settings: &Settings) -> Result<TokenValidator, String> {
+        let value = |key: &str| {
+            let given = set(settings, &format!("oauthbearer.{key}")).or_else(|| set(settings, key));
+            given.or_else(|| config::key(Scope::Broker, key)?.default).unwrap_or_default().to_owned()
+        };
+        let number = |key: &str| value(key).trim().parse::<u64>().map_err(|_| format!("{key}: expected a non-negative number"));
+        let source = KeySource::new(&value(JWKS_URL), &value(JAAS)).map_err(|why| format!("{JWKS_URL}: {why}"))?;
+        let (now, loaded) = (Instant::now(), source.load());
+        let refresh_interval = match (&source, &loaded) {
+            (KeySource::File(_), Err(why)) => return Err(format!("{JWKS_URL}: {why}")),
+            (KeySource::File(path), Ok(keys)) if keys.is_empty() => {
+                return Err(format!("{JWKS_URL}: {} has no public signature key", path.display()));
+            }
+            (KeySource::File(_), Ok(_)) => Duration::ZERO,
+            (KeySource::Url(..), _) => Duration::from_millis(number("sasl.oauthbearer.jwks.endpoint.refresh.ms")?),
+        };
+        let expected = ExpectedClaims {
+            issuer: Some(value("sasl.oauthbearer.expected.issuer")).filter(|issuer| !issuer.is_empty()),
+            audiences: config::items(&value("sasl.oauthbearer.expected.audience")).map(str::to_owned).collect(),
+            subject_claim: value("sasl.oauthbearer.sub.claim.name"),
+            clock_skew: Duration::from_secs(number("sasl.oauthbearer.clock.skew.seconds")?),
+        };
+        let cache = watch::Sender::new(Cache { keys: Arc::default(), refresh_at: now, is_failing: false });
+        let validator = TokenValidator { expected, source: Arc::new(source), refresh_interval, cache, loading: Mutex::new(now) };
+        validator.store(loaded);
+        Ok(validator)
+    }
+
+    /// Returns the token's user, and how much longer the token is accepted.
+    pub async fn validate(&self, token: &str) -> Result<(String, Duration), TokenError> {
+        let received = Instant::now();
+        let keys = || Arc::clone(&self.cache.borrow().keys);
+        if self.cache.borrow().refresh_at <= received {
+            self.reload(received).await;
+        }
+        let mut claims = keys().verify(token);
+        // The issuer may have added a key, or replaced one under the same id.
+        if matches!(claims, Err(TokenError::UnknownKey | TokenError::Signature)) {
+            self.reload(received).await;
+            claims = keys().verify(token);
+        }
+        self.expected.check(&claims?, jiff::Timestamp::now().as_duration().as_secs_f64())
+    }
+
+    /// Returns once a load that began after `since` has ended.
+    async fn reload(&self, since: Instant) {
+        let mut last_began = self.loading.lock().await;
+        if since < *last_began {
+            return;
+        }
+        if matches!(*self.source, KeySource::Url(..)) {
+            sleep_until(*last_began + FETCH_INTERVAL_MIN).await;
+        }
+        let (began, source) = (Instant::now(), Arc::clone(&self.source));
+        if let Some(loaded) = spawn_blocking_isolated("loading the JWKS", move || source.load()).await {
+            self.store(loaded);
+        }
+        *last_began = began;
+    }
+
+    /// Keeps the previous keys if the load failed, and logs the first failure in a row.
+    fn store(&self, loaded: Result<KeySet, String>) {
+        if let Some(why) = loaded.as_ref().err().filter(|_| !self.cache.borrow().is_failing) {
+            tracing::warn!(target: "klog::broker", "cannot load the JWKS, so only keys that were loaded earlier are accepted: {why}");
+        }
+        self.cache.send_modify(|cache| {
+            cache.is_failing = loaded.is_err();
+            cache.refresh_at =
+                Instant::now() + if cache.is_failing { RETRY_AFTER.min(self.refresh_interval) } else { self.refresh_interval };
+            if let Ok(keys) = loaded {
+                cache.keys = Arc::new(keys);
+            }
+        });
+    }
+}
+
+impl KeySource {
+    /// As in Kafka, the trust store for HTTPS is an option of the listener's login module.
+    fn new(url: &str, jaas: &str) -> io::Result<KeySource> {
+        match url.split_once(':') {
+            Some(("file", path)) => Ok(KeySource::File(percent_decode_str(path).decode_utf8_lossy().into_owned().into())),
+            Some(("http" | "https", _)) if url.split('/').nth(2).is_some_and(|host| !host.is_empty() && !host.contains('@')) => {
+                let mut options = jaas_options(jaas).ok_or_else(|| io::Error::other(format!("{JAAS} has an unclosed quote")))?;
+                let inline = options.remove("ssl.truststore.certificates").map(|pem| StoreSource::Text(Password::new(pem)));
+                let source = options.remove("ssl.truststore.location").map(StoreSource::File).or(inline);
+                let trusted = TrustStore { source, password: options.remove("ssl.truststore.password").map(Password::new) };
+                Ok(KeySource::Url(url.to_owned(), trusted.http_agent(url, FETCH_TIMEOUT)?))
+            }
+            _ => Err(io::Error::other(
+                "OAUTHBEARER needs a file:, http:// or https:// URL without credentials; unsigned tokens are not supported",
+            )),
+        }
+    }
+
+    /// Blocks.
+    fn load(&self) -> Result<KeySet, String> {
+        let (name, text) = match self {
+            KeySource::File(path) => (path.display().to_string(), config::text::read(path)),
+            KeySource::Url(url, agent) => (url.clone(), fetch(agent, url).map_err(io::Error::other)),
+        };
+        text.map_err(|error| error.to_string()).and_then(|text| KeySet::parse(&text)).map_err(|why| format!("{name}: {why}"))
+    }
+}
+
+fn fetch(agent: &ureq::Agent, url: &str) -> Result<String, ureq::Error> {
+    let mut response = agent.get(url).call()?;
+    if !response.status().is_success() {
+        return Err(ureq::Error::StatusCode(response.status().as_u16()));
+    }
+    response.body_mut().with_config().limit(JWKS_BYTES_MAX).read_to_string()
+}
