@@ -65,9 +65,11 @@ pub fn is_empty(folder: &Path) -> bool {
 }
 
 #[test]
-fn sasl_is_referred_to_serve() {
+fn sasl_configs_are_referred_to_the_flag() {
     let place = Place::new();
-    place.cluster("up -d -n 1 --port auto --set sasl.enabled.mechanisms=PLAIN").bad(1, &["local clusters have no --first-user"]);
+    place
+        .cluster("up -d -n 1 --port auto --set sasl.enabled.mechanisms=PLAIN")
+        .bad(1, &["local clusters have no --first-user: use --sasl"]);
 }
 
 #[test]

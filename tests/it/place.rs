@@ -147,7 +147,9 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        for pid in self.nodes() {
+        let homes = fs::read_dir(self.clusters()).into_iter().flatten().flatten().map(|entry| klog::cluster::Home::at(&entry.path()));
+        let services = homes.flat_map(|home| home.services()).filter_map(|service| service.pid.map(Pid::from_raw));
+        for pid in services.chain(self.nodes()) {
             let _ = kill(pid, Signal::SIGKILL);
         }
         let files = fs::read_dir(self.clusters().join("dev")).into_iter().flatten().flatten().map(|entry| entry.path());

@@ -15,6 +15,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    klog::cluster::follow_owner_as_service();
     let words = verb_of_link(std::env::args_os().collect());
     let code = output::finish(cli::run(words));
     if code != ExitCode::SUCCESS {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, Isolation, Topics, with_port};
+use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, Isolation, LoginMechanism, Topics, with_port};
 use klog::cluster::{self, ClusterError};
 use klog::toolkit::Endpoint;
 use klog::toolkit::format::offset_expr::OffsetExpr;
@@ -372,6 +372,13 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
     let Given { own, profile, password, file } = given;
     talk.explain(format!("brokers {} ({})", named.brokers, named.by));
     let mut client = servers(&named.brokers, &named.by.to_string())?;
+    // A secured local cluster supplies defaults. Its password is used only with its own user name.
+    let local = cluster::Home::serving(&client.bootstrap_servers).and_then(|home| home.read().ok()?);
+    let mut generated_user = None;
+    if let Some(mut security) = local.map(|state| state.security()) {
+        generated_user = security.login.then(|| (std::mem::take(&mut security.username), std::mem::take(&mut security.password)));
+        client.security = security;
+    }
     for (key, value) in own.defaults {
         client.set(key, value)?;
     }
@@ -399,6 +406,10 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
             return Err(Failure::usage(format!("invalid -X '{}': expected KEY=VALUE", klog::types::shown_key(property))).into());
         };
         client.set(key, value)?;
+    }
+    let lacks_user = client.security.username.is_empty() && client.security.mechanism != Some(LoginMechanism::OAuthBearer);
+    if let Some(user) = generated_user.filter(|_| lacks_user) {
+        (client.security.username, client.security.password) = user;
     }
     if client.security.login && !client.security.username.is_empty() {
         let used = client.security.password.reveal();

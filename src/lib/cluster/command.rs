@@ -22,7 +22,7 @@ use super::home::{Home, VARIABLE};
 use super::process::{self, Process};
 use super::signals::{End, Ends, ignores_hangup};
 use super::watch::{Change, Watch};
-use super::{ClusterState, Died, start};
+use super::{ClusterState, Died, Service, start};
 use crate::os::end_with_us;
 
 /// How long a command may take to end after an interrupt before it is told more firmly.
@@ -64,6 +64,13 @@ pub async fn run(
     let _children = signal(SignalKind::child())?;
     let mut command = Command::new(name);
     end_with_us(command.as_std_mut());
+    command.envs(home.services().into_iter().filter_map(|status| Some((status.service.url_variable(), status.url?))));
+    // An inherited value would send klog's own commands to another registry.
+    if home.service_url(Service::Registry).is_some() {
+        command.env_remove("KLOG_SCHEMA_REGISTRY_URL");
+    }
+    command.envs(["KLOG_JAVA_PROPERTIES", "KLOG_LIBRDKAFKA_PROPERTIES"].into_iter().zip(state.client_files().into_iter().flatten()));
+    command.envs(state.exposed_brokers().map(|brokers| ("KLOG_EXPOSED_BROKERS", brokers)));
     let mut child = command
         .args(words)
         .env("KLOG_BROKERS", &brokers)

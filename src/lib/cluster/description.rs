@@ -108,18 +108,22 @@ impl PortChoice {
 }
 
 impl Description {
-    /// Reads the file.
+    /// Reads a file that has only these keys. [`super::Environment::read`] accepts all keys.
     pub fn read(path: &Path) -> Result<Description, ClusterError> {
         let text = config::text::read(path).map_err(|source| ClusterError::Io { path: path.to_owned(), source })?;
         Description::parse(&text).map_err(|reason| ClusterError::Description { path: path.to_owned(), reason })
     }
 
     fn parse(text: &str) -> Result<Description, String> {
-        if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
-            return Ok(Description::default());
-        }
-        serde_yaml::from_str(text).map_err(|error| config::yaml::problem(text, &error))
+        parse_yaml(text)
     }
+}
+
+pub(super) fn parse_yaml<T: Default + serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
+    if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
+        return Ok(T::default());
+    }
+    serde_yaml::from_str(text).map_err(|error| config::yaml::problem(text, &error))
 }
 
 /// Nodes numbered from 1.
@@ -141,7 +145,7 @@ fn node_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BrokerId, D::Er
     parsed("id", id).deserialize(deserializer)
 }
 
-fn nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<DescribedNode>>, D::Error> {
+pub(super) fn nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<DescribedNode>>, D::Error> {
     deserializer.deserialize_any(NodesVisitor).map(Some)
 }
 
@@ -181,7 +185,7 @@ impl<'de> Visitor<'de> for NodesVisitor {
     }
 }
 
-fn broker_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
+pub(super) fn broker_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
     deserializer.deserialize_any(KeysVisitor { scope: Some(Scope::Broker) })
 }
 
@@ -237,7 +241,7 @@ pub fn declared_topics(text: &str) -> Result<Vec<Topic>, String> {
     serde_yaml::from_str(text).map(|Declared { topics }| topics).map_err(|error| config::yaml::problem(text, &error))
 }
 
-fn topics<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(deserializer: D) -> Result<Vec<Topic>, D::Error> {
+pub(super) fn topics<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(deserializer: D) -> Result<Vec<Topic>, D::Error> {
     deserializer.deserialize_any(TopicsVisitor::<IS_FOR_KLOG>)
 }
 
@@ -295,7 +299,7 @@ fn parsed<F>(name: &str, parse: F) -> Scalar<'_, F> {
 }
 
 /// A name, which is taken as it is written: `1.50` is no number there.
-struct Name<F>(F);
+pub(super) struct Name<F>(pub F);
 
 impl<'de, T, F: FnOnce(&str) -> Result<T, String>> DeserializeSeed<'de> for Name<F> {
     type Value = T;

@@ -11,7 +11,7 @@ use super::probe::Address;
 use super::recover::log_of;
 use super::start::{Before, Undo};
 use super::{Cluster, ClusterError, ClusterState, NODES_MAX, NodeState, State, probe, start};
-use crate::client::{Client, ClientConfig, ClientError, ErrorCode, QuorumInfo, TopicInfo, Topics};
+use crate::client::{Client, ClientError, ErrorCode, QuorumInfo, TopicInfo, Topics};
 use crate::types::limits::VOTERS_MIN;
 use crate::types::{BrokerId, Host, Placement, TopicName, TopicPartition, Voting};
 
@@ -72,7 +72,7 @@ impl ClusterState {
     /// The topics that brokers keep for themselves which do not outlive the death of a node, though there are nodes enough: they were made, or
     /// moved, while there were fewer. None where nobody says it.
     pub async fn narrow_topics(&self) -> Vec<TopicName> {
-        let asking = async { Client::connect(ClientConfig::new(&self.brokers())).await?.metadata(Topics::All).await };
+        let asking = async { Client::connect(self.client_config(&self.brokers())).await?.metadata(Topics::All).await };
         let Ok(Ok(cluster)) = timeout(SETTLED_WITHIN, asking).await else { return Vec::new() };
         let is_narrow = |topic: &&TopicInfo| topic.partitions.iter().any(|partition| partition.replicas.len() < VOTERS_MIN);
         let internal = cluster.topics.values().filter(|topic| topic.internal && VOTERS_MIN <= self.nodes.len());
@@ -83,7 +83,7 @@ impl ClusterState {
         self.node(id).is_ok_and(|node| node.state() == State::Running)
     }
 
-    fn takes_part(&self, id: BrokerId) -> bool {
+    pub(super) fn takes_part(&self, id: BrokerId) -> bool {
         self.runs(id) && self.reaches_majority(id)
     }
 
@@ -96,7 +96,7 @@ impl ClusterState {
         if brokers.is_empty() {
             return Err(ClusterError::LastNode { id });
         }
-        Ok(Client::connect(ClientConfig::new(&brokers)).await?)
+        Ok(Client::connect(self.client_config(&brokers)).await?)
     }
 
     /// A partition has moved when all that are to have it are in sync, also those that had it before. They copy it from one that is.
@@ -197,7 +197,7 @@ impl Cluster {
     /// out a node next.
     async fn delete_probe(&self, id: BrokerId) -> Result<(), ClusterError> {
         if let Some(other) = self.state.nodes.iter().find(|node| node.id() != id && self.state.takes_part(node.id())) {
-            probe::delete(&Address::of(other), &self.home.secret()?).await.unwrap_or_default();
+            probe::delete(&Address::of(&self.state, other), &self.home.secret()?).await.unwrap_or_default();
         }
         Ok(())
     }
@@ -304,7 +304,8 @@ impl Cluster {
         self.state.nodes.retain(|node| node.id() != id);
         self.heal_gone(id);
         self.home.write(&self.state)?;
-        super::data::remove(&data)
+        super::data::remove(&data)?;
+        super::credentials::write_client_files(&self.home, &self.state)
     }
 
     async fn leave_quorum(&self, id: BrokerId) -> Result<QuorumInfo, ClusterError> {
@@ -352,7 +353,7 @@ impl Cluster {
         };
         let settled = async {
             let running = self.state.nodes.iter().filter(|node| node.state() == State::Running).map(NodeState::address);
-            let client = Client::connect(ClientConfig::new(&running.collect::<Vec<_>>().join(","))).await.ok()?;
+            let client = Client::connect(self.state.client_config(&running.collect::<Vec<_>>().join(","))).await.ok()?;
             loop {
                 let quorum = client.admin().describe_quorum().await.ok()?;
                 if !voting(&quorum).lacks_voter() {

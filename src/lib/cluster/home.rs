@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{ClusterError, ClusterState, moved, recover, spawn};
+use super::{ClusterError, ClusterState, NodeState, Options, Service, credentials, moved, recover, spawn};
+use crate::client::with_port;
 use crate::os::{check_not_planted, make_private, replace_file};
 
 /// The variable that names a cluster, or the folder of its state: set for the command of `klog cluster run`.
@@ -26,6 +27,8 @@ const STATE: &str = "cluster.json";
 const DATA: &str = "data";
 const SECRET: &str = "secret";
 const LOCK: &str = "lock";
+const OPTIONS: &str = "options.json";
+pub const SEEDING: &str = "seeding";
 const NAME_LEN_MAX: usize = 64;
 /// How long a command waits for another one's turn to end: as long as a start takes at most as a rule, and a little.
 const TURN_MAX: Duration = Duration::from_secs(45);
@@ -43,7 +46,7 @@ pub struct Turn {
     _file: File,
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> ClusterError {
+pub fn at(path: &Path) -> impl FnOnce(io::Error) -> ClusterError {
     let path = path.to_owned();
     move |source| ClusterError::Io { path, source }
 }
@@ -98,6 +101,24 @@ impl Home {
             several if several.iter().any(|name| name == DEFAULT_NAME) => Home::named(DEFAULT_NAME),
             _ => Err(ClusterError::Several { known }),
         }
+    }
+
+    /// Returns the local cluster that has a live node at one of `brokers`, provided that all of them are loopback addresses.
+    pub fn serving(brokers: &[String]) -> Option<Home> {
+        let port_of = |broker: &String| match with_port(broker).rsplit_once(':')? {
+            ("127.0.0.1" | "localhost", port) => port.parse::<u16>().ok(),
+            _ => None,
+        };
+        let ports: Vec<u16> = brokers.iter().map(port_of).collect::<Option<_>>()?;
+        // Another program may have the port of a stopped node. Within `cluster run`, a client may be waiting for the node's return.
+        let serves =
+            |state: &ClusterState, node: &NodeState| ports.contains(&node.port) && (state.owner.is_some() || node.alive().is_some());
+        let by_path = named_by_environment().filter(|name| name.contains('/')).map(|path| Home::at(Path::new(&path)));
+        let named = names().unwrap_or_default().into_iter().filter_map(|name| Home::named(&name).ok());
+        by_path
+            .into_iter()
+            .chain(named)
+            .find(|home| home.read().ok().flatten().is_some_and(|state| state.nodes.iter().any(|node| serves(&state, node))))
     }
 
     /// The folder.
@@ -176,7 +197,43 @@ impl Home {
     /// The state; `None` where none was written. One without nodes counts as none: there may be data that it does not know of. Where the folder
     /// was copied or moved, it is the state of the cluster that is here now.
     pub fn read(&self) -> Result<Option<ClusterState>, ClusterError> {
-        Ok(self.read_as_written()?.map(|state| moved::follow(self, state)))
+        let mut state = self.read_as_written()?.map(|state| moved::follow(self, state));
+        // Read even without a state, so that recovery cannot overlook a damaged file.
+        let options = self.options()?;
+        if let Some(state) = &mut state {
+            state.options = options;
+        }
+        Ok(state)
+    }
+
+    /// Whether the cluster has ever had options.
+    pub(super) fn has_options(&self) -> bool {
+        self.folder.join(OPTIONS).exists()
+    }
+
+    pub(super) fn options(&self) -> Result<Options, ClusterError> {
+        let Some(text) = self.read_text(OPTIONS)? else { return Ok(Options::default()) };
+        let invalid = |error| io::Error::other(format!("{error}; delete the file, then pass --tls, --sasl, --expose and --with again"));
+        serde_json::from_str(&text).map_err(invalid).map_err(at(&self.folder.join(OPTIONS)))
+    }
+
+    /// Returns `None` if the file does not exist.
+    pub(super) fn read_text(&self, name: &str) -> Result<Option<String>, ClusterError> {
+        let path = self.folder.join(name);
+        match crate::config::text::read(&path) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+            read => read.map(Some).map_err(at(&path)),
+        }
+    }
+
+    /// Atomically replaces a file with one that only the owner can read, unless it already has this content.
+    pub(super) fn write_private(&self, name: &str, text: &str) -> Result<(), ClusterError> {
+        let (path, temporary) = (self.folder.join(name), self.folder.join(format!("{name}.tmp")));
+        if fs::read(&path).is_ok_and(|old| old == text.as_bytes()) {
+            return Ok(());
+        }
+        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary).map_err(at(&path))?;
+        file.write_all(text.as_bytes()).and_then(|()| file.sync_data()).and_then(|()| fs::rename(&temporary, &path)).map_err(at(&path))
     }
 
     /// The state as its file has it, which may have been written for another folder.
@@ -199,6 +256,9 @@ impl Home {
         if state.nodes.is_empty() {
             return self.forget();
         }
+        if state.options != Options::default() || self.has_options() {
+            self.write_private(OPTIONS, &serde_json::json!(state.options).to_string())?;
+        }
         let path = self.folder.join(STATE);
         let text = serde_json::to_vec_pretty(state).map_err(|error| at(&path)(error.into()))?;
         replace_file(&path, &text).map_err(at(&path))
@@ -209,7 +269,7 @@ impl Home {
         self.remove_file(STATE)
     }
 
-    fn remove_file(&self, name: &str) -> Result<(), ClusterError> {
+    pub(super) fn remove_file(&self, name: &str) -> Result<(), ClusterError> {
         let path = self.folder.join(name);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(at(&path)(error)),
@@ -242,10 +302,7 @@ impl Home {
             return Ok(secret);
         }
         let path = self.folder.join(SECRET);
-        let mut noise = [0; 32];
-        getrandom::fill(&mut noise).map_err(|error| at(&path)(io::Error::other(error)))?;
-        let new = || noise.iter().map(|byte| format!("{byte:02x}")).collect();
-        let secret: String = spawn::secret_of_nodes(&self.folder).unwrap_or_else(new);
+        let secret = spawn::secret_of_nodes(&self.folder).map_or_else(random_secret, Ok).map_err(at(&path))?;
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path).map_err(at(&path))?;
         file.write_all(secret.as_bytes()).map_err(at(&path))?;
         Ok(secret)
@@ -268,7 +325,9 @@ impl Home {
             entries => entries.map_err(at(&self.folder))?,
         };
         let mut names: Vec<String> = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
-        names.retain(|name| is_own(name));
+        // Names such as ca.pem may be the user's own in a cluster that never had options.
+        let had_options = self.has_options();
+        names.retain(|name| is_own(name) || had_options && credentials::is_generated(name.trim_end_matches(".tmp")));
         // Whoever waits for a turn waits until all is gone.
         names.sort_by_key(|name| name == LOCK);
         names.iter().try_for_each(|name| self.remove_file(name))?;
@@ -284,11 +343,20 @@ impl Home {
     }
 }
 
+/// Returns 32 random bytes in hex.
+pub fn random_secret() -> io::Result<String> {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).map_err(io::Error::other)?;
+    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+}
+
 /// Whether a file of that name is the cluster's: one of those above, one that was to take its place, or what a node says.
 fn is_own(name: &str) -> bool {
     let name = name.strip_suffix(".tmp").unwrap_or(name);
     let of_node = name.strip_prefix("node-").and_then(|name| name.strip_suffix(".log"));
-    [STATE, DATA, SECRET, LOCK].contains(&name) || of_node.is_some_and(|id| id.parse::<i32>().is_ok())
+    [STATE, DATA, SECRET, LOCK, OPTIONS, SEEDING].contains(&name)
+        || Service::owns_file(name)
+        || of_node.is_some_and(|id| id.parse::<i32>().is_ok())
 }
 
 /// Whether what is open is what has this path now.

@@ -2,17 +2,23 @@
 //! Owns processes, ports, folders and the state that outlives a command; must never know how a broker works inside.
 
 mod command;
+mod credentials;
 mod data;
 mod description;
 mod drain;
+mod environment;
 mod error;
 mod faults;
 mod home;
+mod issuer;
 mod moved;
+mod options;
 mod ports;
 mod probe;
 mod process;
+mod provision;
 mod recover;
+mod services;
 mod signals;
 mod silence;
 mod spawn;
@@ -34,15 +40,19 @@ pub use command::{Ended, run};
 pub use data::{cluster_id, has_quorum};
 pub use description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, declared_topics, numbered};
 pub use drain::{Begun, Move};
+pub use environment::Environment;
 pub use error::ClusterError;
 pub use faults::DELAY_MS_MAX;
 pub use home::{DEFAULT_NAME, Home, VARIABLE, is_absent, named_by_environment, names, root};
+pub use issuer::TokenIssuer;
+pub use options::{OptionChange, Options};
 pub use process::Process;
+pub use services::{Service, ServiceStatus};
 pub use signals::{End, Ends};
 pub use silence::admit_launcher;
 pub use state::{ClusterState, NodeState, State, Wanted};
 pub use status::{NodeStatus, Partitions, Role, Status, stranded};
-pub use throw_away::{ThrowAway, follow_owner};
+pub use throw_away::{ThrowAway, follow_owner, follow_owner_as_service};
 pub use up::{Came, NODES_DEFAULT, Plan, Up};
 pub use watch::{Change, Watch};
 pub use whole::{spread_leaders, until_whole};
@@ -255,6 +265,7 @@ impl Cluster {
         self.state.is_down()?;
         // A node that somebody started without the cluster is in no state.
         self.state.nodes.iter().try_for_each(start::data_is_free)?;
+        self.home.kill_services();
         // Data that an older state knew of lie beside it.
         let here = recover::data_in(self.home.folder()).into_iter().map(|id| self.home.folder().join(format!("node-{id}")));
         // A decommission that was broken off has left those of a node that the state has no more. Others' may lie beside them.
@@ -339,6 +350,7 @@ async fn ask_to_stop(processes: Vec<(BrokerId, Process)>) -> Vec<Stopped> {
 /// Kills all nodes of a cluster without waiting for a turn: for somebody who has waited long enough.
 pub fn kill_all(home: &Home) -> Result<(), ClusterError> {
     let mut state = Cluster::peek(home)?;
+    home.kill_services();
     let processes: Vec<Process> = state.nodes.iter_mut().filter_map(|node| node.process.take()).collect();
     start::kill(&processes);
     state.nodes.iter_mut().for_each(|node| node.wanted = Wanted::Stopped);

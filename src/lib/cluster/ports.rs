@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,7 +13,7 @@ use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 use super::process::{self, Process};
 
 /// The address that local clusters live on.
-pub const HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
+pub const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// Ports below are for services that people know by number.
 const FREE_FROM: u16 = 20_000;
 /// How often another number is tried.
@@ -47,8 +47,8 @@ pub enum PortError {
 }
 
 /// Takes this port.
-pub fn take(port: u16) -> Result<Bound, PortError> {
-    match bind(port) {
+pub fn take(ip: IpAddr, port: u16) -> Result<Bound, PortError> {
+    match bind(ip, port) {
         Ok(bound) => Ok(bound),
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(PortError::Taken { holder: holder(port).map(process::described) }),
         Err(error) => Err(PortError::Io(error)),
@@ -59,15 +59,15 @@ pub fn take(port: u16) -> Result<Bound, PortError> {
 /// to a client, which would keep the node from coming back, or even connect to itself and take the dead node for living. Numbers are gone through
 /// in the course of time, two minutes for all of them, so a port of another cluster whose node is down for a moment is the last to be taken.
 /// It is none of `kept`, which nodes that are down will come back to.
-pub fn take_free(kept: &BTreeSet<u16>) -> Result<Bound, PortError> {
+pub fn take_free(ip: IpAddr, kept: &BTreeSet<u16>) -> Result<Bound, PortError> {
     for port in candidates().filter(|port| !kept.contains(port)) {
-        match bind(port) {
+        match bind(ip, port) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => (),
             bound => return bound.map_err(PortError::Io),
         }
     }
     // A machine that lends nearly all ports, or uses nearly all others.
-    bind(0).map_err(PortError::Io)
+    bind(ip, 0).map_err(PortError::Io)
 }
 
 /// Lets go of a port that is kept for a later start, once the search for free ones has gone past it: before that it would be the very next
@@ -92,9 +92,9 @@ fn numbers(since: Duration, width: u16) -> impl Iterator<Item = u16> {
     (0..TRIES_MAX.min(width)).filter_map(move |next| u16::try_from((from + u128::from(next)) % u128::from(width)).ok())
 }
 
-fn bind(port: u16) -> io::Result<Bound> {
+fn bind(ip: IpAddr, port: u16) -> io::Result<Bound> {
     // SO_REUSEADDR is set by the standard library, so connections of the node that had the port before do not keep it.
-    let listener = TcpListener::bind((HOST, port))?;
+    let listener = TcpListener::bind((ip, port))?;
     let port = listener.local_addr()?.port();
     Ok(Bound { fd: rustix::io::fcntl_dupfd_cloexec(&listener, DESCRIPTORS_FROM)?, port })
 }
@@ -152,27 +152,27 @@ mod tests {
 
     #[test]
     fn a_taken_port_names_its_holder() {
-        let bound = take_free(&BTreeSet::new()).unwrap();
+        let bound = take_free(HOST, &BTreeSet::new()).unwrap();
         let me = std::process::id().cast_signed();
         assert!(DESCRIPTORS_FROM <= bound.fd.as_raw_fd());
         assert_eq!(holder(bound.port), Some(me));
         assert_eq!(port_of(&Process::of(me).unwrap(), bound.fd.as_raw_fd()), Some(bound.port));
-        let Err(PortError::Taken { holder }) = take(bound.port) else { panic!("taken twice") };
+        let Err(PortError::Taken { holder }) = take(HOST, bound.port) else { panic!("taken twice") };
         assert!(holder.unwrap().starts_with(&format!("process {me} (")));
         let port = bound.port;
         drop(bound);
-        assert_eq!(take(port).unwrap().port, port);
+        assert_eq!(take(HOST, port).unwrap().port, port);
     }
 
     #[test]
     fn a_port_that_is_kept_for_a_node_is_not_free() {
         let kept: BTreeSet<u16> = candidates().take(500).collect();
-        assert!(!kept.contains(&take_free(&kept).unwrap().port));
+        assert!(!kept.contains(&take_free(HOST, &kept).unwrap().port));
     }
 
     #[tokio::test]
     async fn a_port_that_was_left_for_later_is_not_the_next_to_be_taken() {
-        let bound = take_free(&candidates().take(5).collect()).unwrap();
+        let bound = take_free(HOST, &candidates().take(5).collect()).unwrap();
         let port = bound.port;
         leave_for_later(bound).await;
         assert!(candidates().take(20).all(|next| next != port));

@@ -5,17 +5,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{ClusterState, Home, NodeState, Topic};
 use crate::client::peer::{self, Door, Lane, PeerConnection, PeerError, Secret};
-use crate::client::{ClientConfig, ClientError, Connection, try_together};
+use crate::client::{ClientConfig, ClientError, Connection, Mechanism, Password, SecurityConfig, try_together};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::Request;
 use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use crate::wire::api::k03_metadata::{MetadataRequest, MetadataResponse, RequestTopic as AskedTopic};
 use crate::wire::api::k19_create_topics::{CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic};
 use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeletedTopic};
+use crate::wire::api::k51_alter_user_scram_credentials::{AlterUserScramCredentialsRequest, RequestUpsertion};
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchBuilder, BatchOptions};
@@ -48,7 +50,7 @@ pub struct Unready {
 }
 
 /// A node and how to reach it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Address {
     /// Its number.
     pub id: BrokerId,
@@ -56,12 +58,13 @@ pub struct Address {
     pub at: String,
     /// Where other nodes connect.
     pub inside: String,
+    security: Box<SecurityConfig>,
 }
 
 impl Address {
     /// Of a node.
-    pub fn of(node: &NodeState) -> Address {
-        Address { id: node.id(), at: node.address(), inside: node.internal_address() }
+    pub fn of(state: &ClusterState, node: &NodeState) -> Address {
+        Address { id: node.id(), at: node.address(), inside: node.internal_address(), security: Box::new(state.security()) }
     }
 }
 
@@ -76,12 +79,15 @@ pub enum Informant {
 impl Informant {
     /// `None` where the node does not let a client in within `patience`.
     pub async fn of(state: &ClusterState, node: &NodeState, patience: Duration) -> Option<Informant> {
-        let client = Box::new(connect(&node.address(), patience).await.ok()?);
-        let Some(Ok(Some(secret))) = state.folder().map(|folder| Home::at(folder).written_secret()) else {
-            return Some(Informant::Client(client));
-        };
-        let inside = connect_inside(&node.internal_address(), node.id(), &secret, patience).await;
-        Some(inside.map_or(Informant::Client(client), Informant::Inside))
+        let (address, security) = (node.address(), state.security());
+        // ApiVersions needs no authentication, which would cost a password hash at every poll.
+        connect(&address, &SecurityConfig { login: false, ..security.clone() }, patience).await.ok()?;
+        if let Some(Ok(Some(secret))) = state.folder().map(|folder| Home::at(folder).written_secret())
+            && let Ok(inside) = connect_inside(&node.internal_address(), node.id(), &secret, patience).await
+        {
+            return Some(Informant::Inside(inside));
+        }
+        Some(Informant::Client(Box::new(connect(&address, &security, patience).await.ok()?)))
     }
 
     /// Asks in a version that every node has. The caller has the deadline.
@@ -99,9 +105,10 @@ impl Informant {
 }
 
 /// Opens a connection for a question or two; a node that stands still costs `patience`.
-pub fn connect(address: &str, patience: Duration) -> BoxFuture<'_, Result<Connection, ClientError>> {
+pub fn connect<'a>(address: &'a str, security: &SecurityConfig, patience: Duration) -> BoxFuture<'a, Result<Connection, ClientError>> {
     let mut config = ClientConfig::new(address);
     config.client_id = "klog-cluster".to_owned();
+    config.security = security.clone();
     config.connect_timeout = patience;
     config.request_timeout = patience;
     // Or TLS and all logins would be compiled once more for the verbs that wait for this.
@@ -115,16 +122,43 @@ pub async fn connect_inside(address: &str, id: BrokerId, secret: &str, within: D
     PeerConnection::open(address, id, Lane::Control, &door, within).await
 }
 
-async fn as_client(node: &Address) -> Result<Connection, String> {
-    connect(&node.at, REQUEST_MAX).await.map_err(|error| error.to_string())
+/// Connects as a client. Restores the generated user if it is rejected: nodes create it only in a cluster that has no users.
+async fn as_client(node: &Address, secret: &str) -> Result<Connection, String> {
+    let connected = connect(&node.at, &node.security, REQUEST_MAX).await;
+    if let Err(ClientError::Login { .. }) = connected {
+        set_password(std::slice::from_ref(node), secret, &node.security.username, &node.security.password).await?;
+    }
+    connected.map_err(|error| error.to_string())
+}
+
+/// Sets a user's SCRAM credentials through each of `nodes`, so that all of them have applied the change on return.
+pub async fn set_password(nodes: &[Address], secret: &str, user: &str, password: &Password) -> Result<(), String> {
+    if nodes.is_empty() {
+        return Err("no running node can reach a majority of the voters".to_owned());
+    }
+    // With a stable salt, repeating the change does not fail authentications that are in progress.
+    let salt = Bytes::copy_from_slice(&Sha256::digest(format!("salt:{user}:{secret}")));
+    for mechanism in Mechanism::ALL {
+        let iterations = Mechanism::ITERATIONS_MIN;
+        let salted_password = mechanism.salted(password.reveal(), &salt, iterations.unsigned_abs()).into();
+        let upsertion =
+            RequestUpsertion { name: user.to_owned(), mechanism: mechanism.number(), iterations, salt: salt.clone(), salted_password };
+        let request = AlterUserScramCredentialsRequest { upsertions: vec![upsertion], deletions: Vec::new() };
+        for node in nodes {
+            let response = timeout_at(Instant::now() + REQUEST_MAX, ask_inside(node, secret, 0, &request)).await;
+            let results = response.map_err(|_| format!("no response from node {}", node.id))??.results;
+            told("AlterUserScramCredentials", first_code(results.into_iter().map(|result| (result.error_code, result.error_message))))?;
+        }
+    }
+    Ok(())
 }
 
 /// Tries until every node lets a client in and has acknowledged a record that all of them hold, then makes the topics that are missing. Nothing is
 /// changed as a client: quotas, access rules and settings may keep those from it.
 pub async fn all(nodes: &[Address], secret: &str, topics: &[Topic], end: Instant) -> Result<(), Unready> {
     let Some(first) = nodes.first() else { return Ok(()) };
-    each(nodes, end, |node, _| async move { as_client(&node).await.map(drop) }).await?;
-    until(None, end, || registered(first, nodes)).await?;
+    each(nodes, end, |node, _| async move { as_client(&node, secret).await.map(drop) }).await?;
+    until(None, end, || registered(first, nodes, secret)).await?;
     until(None, end, || create(first, nodes, secret)).await?;
     each(nodes, end, |node, partition| async move { produce(&node, secret, partition).await }).await?;
     until(Some(first.id), end, || delete(first, secret)).await?;
@@ -166,9 +200,9 @@ where
 }
 
 /// Whether the node sees all of them.
-async fn registered(any: &Address, nodes: &[Address]) -> Result<(), String> {
+async fn registered(any: &Address, nodes: &[Address], secret: &str) -> Result<(), String> {
     let request = MetadataRequest { topics: Some(Vec::<AskedTopic>::new()), ..MetadataRequest::default() };
-    let seen = as_client(any).await?.call(&request).await.map_err(|error| error.to_string())?;
+    let seen = ask_inside(any, secret, METADATA_VERSION, &request).await?;
     let missing = nodes.iter().find(|node| !seen.brokers.iter().any(|broker| broker.node_id == node.id.get()));
     match missing {
         Some(node) => Err(format!("node {} has not joined", node.id)),

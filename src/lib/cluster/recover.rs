@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::home::{Home, names};
+use super::options::MECHANISMS;
 use super::ports;
 use super::process::Process;
 use super::spawn;
@@ -27,6 +28,12 @@ pub fn from_running(home: &Home) -> Option<ClusterState> {
     nodes.sort_by_key(NodeState::id);
     let mut state = ClusterState::new(home.name(), nodes);
     state.last_id = peers.keys().next_back().copied().unwrap_or(0);
+    state.options = home.options().unwrap_or_default();
+    for node in &mut state.nodes {
+        node.exposed_port = state.options.expose.as_ref().and_then(|_| ports::port_of(node.process.as_ref()?, spawn::EXPOSED));
+        let derived = state.options.broker_configs(node);
+        node.settings.retain(|key, _| !derived.contains_key(key) && (state.options.sasl.is_none() || key != MECHANISMS));
+    }
     Some(state)
 }
 
@@ -90,7 +97,9 @@ pub fn settings_in(words: &[String]) -> BTreeMap<String, String> {
 pub fn from_data(home: &Home) -> ClusterState {
     let folder = data_of(home);
     let node = |id: BrokerId| NodeState::new(id, folder.join(format!("node-{id}")), log_of(home, id));
-    ClusterState::new(home.name(), data_in(&folder).into_iter().map(node).collect())
+    let mut state = ClusterState::new(home.name(), data_in(&folder).into_iter().map(node).collect());
+    state.options = home.options().unwrap_or_default();
+    state
 }
 
 /// Where the data folders are, as far as anybody noted it.

@@ -10,7 +10,7 @@ use rustix::process::{PTracer, PidfdGetfdFlags, pidfd_getfd, set_ptracer};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::process::{Life, Process};
-use super::{Cluster, ClusterError, ClusterState, State, ports, probe, spawn};
+use super::{Cluster, ClusterError, ClusterState, NodeState, State, ports, probe, spawn};
 use crate::os::stop_listening;
 use crate::types::BrokerId;
 use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
@@ -39,11 +39,11 @@ impl Cluster {
     /// Waits until some node counts this one among the living no more.
     async fn replaced(&self, id: BrokerId) -> bool {
         let others = self.state.nodes.iter().filter(|node| node.id() != id && node.state() == State::Running);
-        let others: Vec<String> = others.map(|node| node.address()).collect();
+        let others: Vec<&NodeState> = others.collect();
         let until = Instant::now() + REPLACED_WITHIN;
         while Instant::now() < until {
             for other in &others {
-                if timeout(PATIENCE, does_without(other, id)).await.ok().flatten() == Some(true) {
+                if timeout(PATIENCE, does_without(&self.state, other, id)).await.ok().flatten() == Some(true) {
                     return true;
                 }
             }
@@ -58,10 +58,10 @@ fn others_can_elect(state: &ClusterState) -> bool {
     state.nodes.iter().any(|node| node.voter && node.state() == State::Running && state.reaches_majority(node.id()))
 }
 
-async fn does_without(other: &str, id: BrokerId) -> Option<bool> {
-    let connection = probe::connect(other, PATIENCE).await.ok()?;
+async fn does_without(state: &ClusterState, other: &NodeState, id: BrokerId) -> Option<bool> {
+    let informant = probe::Informant::of(state, other, PATIENCE).await?;
     // Metadata would not say it: that names a lost node for some time, so that clients do not forget it.
-    let seen = connection.call(&DescribeClusterRequest::default()).await.ok()?;
+    let seen = informant.ask(0, &DescribeClusterRequest::default()).await?;
     Some(seen.brokers.iter().all(|broker| broker.broker_id != id.get()))
 }
 

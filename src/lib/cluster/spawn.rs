@@ -1,7 +1,7 @@
 //! The process of one node: `klog serve` with the sockets that were bound for it, in a session of its own, so that neither ^C nor the end
 //! of the terminal reaches it. Owns its command line and its environment; must never know when a node is ready.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{CString, OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -14,21 +14,26 @@ use nix::errno::Errno;
 use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_spawn};
 use nix::sys::signal::SigSet;
 
+use super::options::MECHANISMS;
 use super::ports::Bound;
 use super::process::{self, Process};
-use super::{ClusterError, ClusterState, NodeState};
+use super::{ClusterError, ClusterState, Home, NodeState, VARIABLE, credentials};
 use crate::config::{self, Key};
 
 /// The variable in which a node gets the cluster's secret.
 const SECRET: &str = "KLOG_CLUSTER_SECRET";
 /// The variable that says whose node a process is, for the day on which the state file is gone.
 pub const NODE_OF: &str = "KLOG_CLUSTER_NODE_OF";
+/// The same for a service.
+pub const SERVICE_OF: &str = "KLOG_CLUSTER_SERVICE_OF";
 /// The variable that says without which process a node of a throw-away cluster ends.
 pub const OWNER: &str = "KLOG_CLUSTER_OWNER";
 /// The descriptors at which a node finds the sockets for clients and for nodes.
 pub const CLIENTS: i32 = 3;
 /// See [`CLIENTS`].
 pub const NODES: i32 = 4;
+/// The descriptor of the listener for containers, if there is one.
+pub const EXPOSED: i32 = 5;
 /// How much of a failed node's log is shown, in bytes.
 const LAST_WORDS_BYTES_MAX: usize = 4096;
 /// How much of the end of the log is searched for warnings and errors, in bytes.
@@ -45,41 +50,54 @@ pub struct Start<'a> {
 }
 
 /// Starts the process of a node and gives it its sockets; ours are closed, so that its ports refuse as soon as it ends.
-pub fn spawn(start: &Start<'_>, state: &ClusterState, node: &NodeState, clients: Bound, nodes: Bound) -> Result<Process, ClusterError> {
-    let failed = |source| ClusterError::Spawn { id: node.id(), program: start.program.to_owned(), source };
-    let run = || -> io::Result<Process> {
-        let log = OpenOptions::new().append(true).create(true).mode(0o600).open(&node.log)?;
-        let nothing = File::open("/dev/null")?;
-        // The files' own descriptors close at exec; what is copied to a number of the node's stays. Copies to 0, 1 and 2 cannot meet one
-        // of these sources, for the program has its own 0, 1 and 2, nor can those to 3 and 4: see `Bound`.
-        let [log, nothing] = [log, nothing].map(|file| rustix::io::fcntl_dupfd_cloexec(&file, NODES + 1));
-        let (log, nothing) = (log?, nothing?);
-        let mut files = PosixSpawnFileActions::init()?;
-        for (source, number) in [(&nothing, 0), (&log, 1), (&log, 2), (&clients.fd, CLIENTS), (&nodes.fd, NODES)] {
-            files.add_dup2(source.as_raw_fd(), number)?;
-        }
-        // Our own files close at exec. Those that our caller left open to us would be held for as long as the node runs, and locks with them.
-        for other in others_open()? {
-            // The C library refuses numbers beyond `ulimit -n`, which may have been lowered since: such a one stays.
-            files.add_close(other).or_else(|error| if error == Errno::EBADF { Ok(()) } else { Err(error) })?;
-        }
-        let mut attributes = PosixSpawnAttr::init()?;
-        // What our caller holds back, a node would never hear: SIGTERM, for one.
-        attributes.set_sigmask(&SigSet::empty())?;
-        attributes.set_flags(own_session() | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK)?;
-        let words = c_strings(arguments(state, node).iter().map(OsString::as_os_str))?;
-        let environment = environment(start, state);
-        let environment = c_strings(environment.iter().map(OsString::as_os_str))?;
-        let pid = posix_spawn(start.program, &files, &attributes, &words, &environment)?.as_raw();
-        Process::child(pid).ok_or_else(|| io::Error::other("cannot find its process in /proc"))
-    };
-    run().map_err(failed)
+pub fn spawn(start: &Start<'_>, state: &ClusterState, node: &NodeState, sockets: Vec<Bound>) -> Result<Process, ClusterError> {
+    // A command line would show the secrets to everybody.
+    let mut environment = marked(std::env::vars_os().collect(), NODE_OF, start.home, state);
+    environment.insert(SECRET.into(), start.secret.into());
+    let mut words = arguments(state, node);
+    if state.options.sasl.is_some() {
+        words.extend(["--first-user", credentials::USER].map(OsString::from));
+        environment.insert("KLOG_NEW_PASSWORD".into(), state.security().password.reveal().into());
+    }
+    let spawned = detached(start.program, &words, &environment, [&node.log, &node.log], &sockets);
+    spawned.map_err(|source| ClusterError::Spawn { id: node.id(), program: start.program.to_owned(), source })
+}
+
+/// Starts the process of a service. `output` names the files for stdout and stderr.
+pub fn spawn_service(program: &Path, home: &Home, state: &ClusterState, words: &[OsString], output: [&Path; 2]) -> io::Result<Process> {
+    detached(program, words, &marked(client_environment(home), SERVICE_OF, home.folder(), state), output, &[])
+}
+
+fn detached(program: &Path, words: &[OsString], environment: &Variables, output: [&Path; 2], sockets: &[Bound]) -> io::Result<Process> {
+    let [stdout, stderr] = output.map(|path| OpenOptions::new().append(true).create(true).mode(0o600).open(path));
+    // The sources close at exec. They are numbered above all targets, as the sockets are, so no copy overwrites another's source.
+    let standard = [File::open("/dev/null")?, stdout?, stderr?].map(|file| rustix::io::fcntl_dupfd_cloexec(&file, EXPOSED + 1));
+    let standard = standard.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let mut files = PosixSpawnFileActions::init()?;
+    let mut last = 0;
+    for (source, number) in standard.iter().chain(sockets.iter().map(|socket| &socket.fd)).zip(0..) {
+        last = number;
+        files.add_dup2(source.as_raw_fd(), number)?;
+    }
+    // Our own files close at exec. Those that our caller left open to us would be held for as long as the node runs, and locks with them.
+    for other in others_open(last)? {
+        // The C library refuses numbers beyond `ulimit -n`, which may have been lowered since: such a one stays.
+        files.add_close(other).or_else(|error| if error == Errno::EBADF { Ok(()) } else { Err(error) })?;
+    }
+    let mut attributes = PosixSpawnAttr::init()?;
+    // What our caller holds back, a node would never hear: SIGTERM, for one.
+    attributes.set_sigmask(&SigSet::empty())?;
+    attributes.set_flags(own_session() | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK)?;
+    let words = c_strings(words.iter().map(OsString::as_os_str))?;
+    let pairs: Vec<OsString> = environment.iter().map(|(name, value)| [name.as_os_str(), value].join(OsStr::new("="))).collect();
+    let pid = posix_spawn(program, &files, &attributes, &words, &c_strings(pairs.iter().map(OsString::as_os_str))?)?.as_raw();
+    Process::child(pid).ok_or_else(|| io::Error::other("cannot find its process in /proc"))
 }
 
 /// The descriptors that are open here, but for the numbers of those that a node gets.
-fn others_open() -> io::Result<Vec<i32>> {
+fn others_open(last: i32) -> io::Result<Vec<i32>> {
     let open = fs::read_dir("/proc/self/fd")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    Ok(open.filter(|number| NODES < *number).collect())
+    Ok(open.filter(|number| last < *number).collect())
 }
 
 /// `POSIX_SPAWN_SETSID`, which the crate has no name for.
@@ -108,27 +126,31 @@ impl ClusterState {
         let mut settings: BTreeMap<String, String> = LOCAL_SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         // The node's own settings come last, so that they win.
         settings.extend(self.settings.iter().chain(&node.settings).map(|(key, value)| (key.clone(), value.clone())));
+        settings.extend(self.options.broker_configs(node));
+        if let Some((chosen, own)) = self.options.sasl.as_deref().zip(self.options.password_mechanism()) {
+            let mechanisms: BTreeSet<&str> = config::items_of(&settings, MECHANISMS).chain([chosen, own]).collect();
+            settings.insert(MECHANISMS.to_owned(), Vec::from_iter(mechanisms).join(","));
+        }
         // A command line shows them to everybody; a key store in PEM needs none.
         settings.retain(|name, _| !config::start_key(name).is_some_and(Key::is_sensitive));
         settings
     }
 }
 
-/// Ours, with the secret, the mark and the owner. A command line would show the secret to everybody.
-fn environment(start: &Start<'_>, state: &ClusterState) -> Vec<OsString> {
-    let pair = |name: &OsStr, value: &OsStr| {
-        let mut pair = name.to_owned();
-        pair.push("=");
-        pair.push(value);
-        pair
-    };
-    let kept = std::env::vars_os().filter(|(name, _)| name != SECRET && name != NODE_OF && name != OWNER);
-    let mut all: Vec<OsString> = kept.map(|(name, value)| pair(&name, &value)).collect();
-    all.push(pair(OsStr::new(SECRET), OsStr::new(start.secret)));
-    all.push(pair(OsStr::new(NODE_OF), start.home.as_os_str()));
-    let owner = state.owner.as_ref().and_then(|owner| serde_json::to_string(owner).ok());
-    all.extend(owner.map(|owner| pair(OsStr::new(OWNER), OsStr::new(&owner))));
-    all
+type Variables = BTreeMap<OsString, OsString>;
+
+/// Adds the variables that identify the cluster and its owner, replacing inherited ones.
+fn marked(mut environment: Variables, mark: &str, home: &Path, state: &ClusterState) -> Variables {
+    environment.retain(|name, _| ![NODE_OF, SERVICE_OF, OWNER].iter().any(|own| name == own));
+    environment.insert(mark.into(), home.into());
+    environment.extend(state.owner.as_ref().map(|owner| (OWNER.into(), serde_json::json!(owner).to_string().into())));
+    environment
+}
+
+/// The environment of a klog client of this cluster. The user's variables and profiles could point it to another registry or user.
+pub fn client_environment(home: &Home) -> Variables {
+    let inherited = std::env::vars_os().filter(|(name, _)| name == "KLOG_LOG" || !name.as_bytes().starts_with(b"KLOG_"));
+    inherited.chain([VARIABLE, "XDG_CONFIG_HOME"].map(|name| (name.into(), home.folder().into()))).collect()
 }
 
 fn c_strings<'a>(words: impl Iterator<Item = &'a OsStr>) -> io::Result<Vec<CString>> {

@@ -2,6 +2,7 @@
 //! is undone. Owns the order of these; must never know why somebody wants the nodes.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,12 +12,12 @@ use tokio::time::Instant;
 
 use super::data::{has_quorum, is_foreign, is_locked, opens_logs};
 use super::home::Home;
-use super::ports::{self, Bound, PortError};
+use super::ports::{self, Bound, HOST, PortError};
 use super::probe::{self, Address};
 use super::process::{self, Process};
 use super::spawn::{self, Start};
 use super::state::Wanted;
-use super::{ClusterError, ClusterState, NodeState, State, Topic};
+use super::{ClusterError, ClusterState, NodeState, State, Topic, credentials};
 use crate::types::BrokerId;
 use crate::types::files::META;
 
@@ -28,6 +29,8 @@ const TOPICS_MAX: Duration = Duration::from_secs(10);
 const KILLED_MAX: Duration = Duration::from_secs(10);
 /// How long after the end of its connections a dying process may be gone.
 const SEEN_WITHIN: Duration = Duration::from_secs(1);
+/// A node on port 9092 is exposed on 19092, if that port is free.
+const EXPOSED_PORT_OFFSET: u16 = 10_000;
 /// Longer than anybody waits.
 const FAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -60,6 +63,11 @@ impl Undo {
     /// All went well.
     pub fn disarm(&mut self) {
         self.armed = false;
+    }
+
+    /// This process was started, and is killed on failure.
+    pub fn will_kill(&mut self, process: &Process) {
+        self.started.push(process.clone());
     }
 
     /// This folder will be made by the nodes, or by us for them.
@@ -112,18 +120,21 @@ pub async fn start(
     refuse_empty_voter(state, ids)?;
     let bound = take_ports(home, state, ids).await?;
     home.write(state)?;
+    credentials::generate(home, state)?;
+    credentials::write_client_files(home, state)?;
     let how = Start { program, home: home.folder(), secret: &secret };
     let mut started = Vec::new();
-    for (id, clients, nodes) in bound {
+    for (id, sockets) in bound {
         let node = state.node(id)?;
         undo.will_make(&node.data);
         let log_from = spawn::log_len(&node.log);
-        let process = spawn::spawn(&how, state, node, clients, nodes)?;
-        undo.started.push(process.clone());
+        let process = spawn::spawn(&how, state, node, sockets)?;
+        let address = Address::of(state, node);
+        undo.will_kill(&process);
         // Both at once: a node that is to run and whose process is still the one before has died, to whoever looks.
         let node = state.want(id, Wanted::Running)?;
         node.process = Some(process.clone());
-        started.push(Started { id, address: Address::of(node), process, data: node.data.clone(), log: node.log.clone(), log_from });
+        started.push(Started { id, address, process, data: node.data.clone(), log: node.log.clone(), log_from });
     }
     started.sort_by_key(|started| started.id);
     home.write(state)?;
@@ -215,16 +226,18 @@ pub async fn make_topics(home: &Home, state: &ClusterState, topics: &[Topic]) ->
     // One that is cut off would keep the request until it is healed.
     let running = state.nodes.iter().filter(|node| node.state() == State::Running).min_by_key(|node| !state.reaches_majority(node.id()));
     let running = running.ok_or_else(|| ClusterError::WrongState { id: first.id(), is: first.state() })?;
-    let made = probe::topics(&Address::of(running), &home.secret()?, topics, Instant::now() + TOPICS_MAX).await;
+    let made = probe::topics(&Address::of(state, running), &home.secret()?, topics, Instant::now() + TOPICS_MAX).await;
     made.map_err(|unready| ClusterError::NoTopics { reason: format!("node {}: {}", running.id(), unready.reason) })
 }
 
-type Sockets = (BrokerId, Bound, Bound);
+/// The sockets of a node, in the order of its descriptors.
+type Sockets = (BrokerId, Vec<Bound>);
 
 /// Takes the ports of all these nodes. A port that nobody asked for is found anew where all nodes are down, for then nobody knows it.
 async fn take_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Sockets>, ClusterError> {
     let all_down = state.living().is_empty();
-    let kept = state.nodes.iter().flat_map(|node| [node.port, node.internal_port]).collect();
+    let kept = state.nodes.iter().flat_map(|node| [node.port, node.internal_port, node.exposed_port.unwrap_or(0)]).collect();
+    let exposed_ip = state.options.exposed_ip();
     let mut bound = Vec::new();
     for id in ids {
         let node = state.node_mut(*id)?;
@@ -233,16 +246,20 @@ async fn take_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> 
         if !node.data.starts_with(home.folder()) && is_foreign(&node.data) {
             return Err(ClusterError::DataForeign { id: *id, data: node.data.clone() });
         }
-        let clients = take(node.port, all_down && !node.port_fixed, &kept, &format!("client listener of node {id}"))?;
-        let nodes = take(node.internal_port, all_down, &kept, &format!("inter-broker listener of node {id}"))?;
+        let clients = take(HOST, node.port, all_down && !node.port_fixed, &kept, &format!("client listener of node {id}"))?;
+        let nodes = take(HOST, node.internal_port, all_down, &kept, &format!("inter-broker listener of node {id}"))?;
         (node.port, node.internal_port) = (clients.port, nodes.port);
-        bound.push((*id, clients, nodes));
+        let usual = node.port.checked_add(EXPOSED_PORT_OFFSET).filter(|_| node.port_fixed);
+        let port = if all_down { usual.or(node.exposed_port) } else { node.exposed_port.or(usual) }.unwrap_or(0);
+        let exposed = exposed_ip.map(|ip| take(ip, port, true, &kept, &format!("exposed listener of node {id}"))).transpose()?;
+        node.exposed_port = exposed.as_ref().map(|exposed| exposed.port);
+        bound.push((*id, [clients, nodes].into_iter().chain(exposed).collect()));
     }
     // These are told where the others are, which is found out now where nobody knows: a state that was made of the data alone. Held until all are
     // chosen, no port is chosen twice.
     let mut held = Vec::new();
     for node in state.nodes.iter_mut().filter(|node| node.internal_port == 0) {
-        let later = take(0, false, &kept, &format!("inter-broker listener of node {}", node.id()))?;
+        let later = take(HOST, 0, false, &kept, &format!("inter-broker listener of node {}", node.id()))?;
         node.internal_port = later.port;
         held.push(later);
     }
@@ -252,17 +269,21 @@ async fn take_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> 
     Ok(bound)
 }
 
-fn take(port: u16, or_another: bool, kept: &BTreeSet<u16>, what: &str) -> Result<Bound, ClusterError> {
+fn take(ip: IpAddr, port: u16, or_another: bool, kept: &BTreeSet<u16>, what: &str) -> Result<Bound, ClusterError> {
     let taken = match port {
-        0 => ports::take_free(kept),
-        port => match ports::take(port) {
-            Err(PortError::Taken { .. }) if or_another => ports::take_free(kept),
+        0 => ports::take_free(ip, kept),
+        port => match ports::take(ip, port) {
+            Err(PortError::Taken { .. }) if or_another => ports::take_free(ip, kept),
             taken => taken,
         },
     };
     taken.map_err(|error| match error {
         PortError::Taken { holder } => ClusterError::PortTaken { port, what: what.to_owned(), holder },
-        PortError::Io(source) => ClusterError::Io { path: PathBuf::from(format!("{}:{port}", ports::HOST)), source },
+        PortError::Io(source) if ip != HOST && source.kind() == std::io::ErrorKind::AddrNotAvailable => ClusterError::Description {
+            path: "--expose".into(),
+            reason: format!("{ip} is not an address of this machine; see 'ip address'"),
+        },
+        PortError::Io(source) => ClusterError::Io { path: PathBuf::from(format!("{ip}:{port}")), source },
     })
 }
 
@@ -293,11 +314,18 @@ mod tests {
         let process = Process::of(child.id().cast_signed()).unwrap();
         let mut node = NodeState::new(BrokerId::new(1).unwrap(), folder.path().to_owned(), folder.path().join("log"));
         // Nobody else gets the port, and nobody answers there.
-        let port = ports::take_free(&BTreeSet::new()).unwrap();
+        let port = ports::take_free(HOST, &BTreeSet::new()).unwrap();
         node.port = port.port;
         let note = folder.path().join("klog-opening");
         std::fs::write(&note, process.pid.to_string()).unwrap();
-        let started = [Started { id: node.id(), address: Address::of(&node), process, data: node.data, log: node.log, log_from: 0 }];
+        let started = [Started {
+            id: node.id(),
+            address: Address::of(&ClusterState::new(home.name(), Vec::new()), &node),
+            process,
+            data: node.data,
+            log: node.log,
+            log_from: 0,
+        }];
         let mut waiting = std::pin::pin!(ready_within(PATIENCE, &home, &started, &[]));
         assert!(tokio::time::timeout(40 * PATIENCE, &mut waiting).await.is_err(), "it was given up");
         // That of another process says nothing about this one.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ports::HOST;
 use super::process::{Life, Process};
-use super::{ClusterError, Topic};
+use super::{ClusterError, Options, Topic};
 use crate::types::BrokerId;
 
 /// The file's form. One that is newer is refused rather than misread.
@@ -46,6 +46,9 @@ pub struct ClusterState {
     /// How long everything waits that a node sends to others, in milliseconds.
     #[serde(default)]
     pub delays: BTreeMap<i32, u32>,
+    /// Stored in a separate file.
+    #[serde(skip)]
+    pub(super) options: Options,
 }
 
 /// One node of it.
@@ -60,6 +63,9 @@ pub struct NodeState {
     pub port_fixed: bool,
     /// Where the other nodes connect.
     pub internal_port: u16,
+    /// The port of the listener for containers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) exposed_port: Option<u16>,
     /// Whether it is one of those that elect the controller.
     pub voter: bool,
     /// Its data folder.
@@ -118,6 +124,16 @@ impl fmt::Display for State {
 }
 
 impl State {
+    pub(super) fn of(process: Option<&Process>, wanted: Wanted) -> State {
+        match (process.map_or(Life::Gone, Process::life), wanted) {
+            (Life::Running | Life::Ending, _) => State::Running,
+            (Life::Paused, _) => State::Paused,
+            (Life::Gone, Wanted::Stopped) => State::Stopped,
+            (Life::Gone, Wanted::Killed) => State::Killed,
+            (Life::Gone, Wanted::Running) => State::Died,
+        }
+    }
+
     /// Whether there is a process.
     pub fn lives(self) -> bool {
         match self {
@@ -148,6 +164,7 @@ impl NodeState {
             port: 0,
             port_fixed: false,
             internal_port: 0,
+            exposed_port: None,
             voter: true,
             data,
             log,
@@ -175,13 +192,7 @@ impl NodeState {
 
     /// What it is now.
     pub fn state(&self) -> State {
-        match (self.process.as_ref().map_or(Life::Gone, Process::life), self.wanted) {
-            (Life::Running | Life::Ending, _) => State::Running,
-            (Life::Paused, _) => State::Paused,
-            (Life::Gone, Wanted::Stopped) => State::Stopped,
-            (Life::Gone, Wanted::Killed) => State::Killed,
-            (Life::Gone, Wanted::Running) => State::Died,
-        }
+        State::of(self.process.as_ref(), self.wanted)
     }
 
     /// Its process, where it lives.
@@ -204,6 +215,7 @@ impl ClusterState {
             cuts: BTreeSet::new(),
             hidden: BTreeSet::new(),
             delays: BTreeMap::new(),
+            options: Options::default(),
         }
     }
 

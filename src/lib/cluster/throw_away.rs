@@ -62,6 +62,7 @@ impl Drop for ThrowAway {
         let noted = self.home.read().ok().flatten().map(|state| state.nodes).unwrap_or_default();
         let marked = spawn::running_nodes_of(self.home.folder()).into_iter().filter_map(|(pid, _)| Process::of(pid));
         let processes: Vec<Process> = noted.into_iter().filter_map(|node| node.process).chain(marked).collect();
+        self.home.kill_services();
         start::kill(&processes);
         remove(self.home.folder());
     }
@@ -70,8 +71,17 @@ impl Drop for ThrowAway {
 /// Called by a node. One of a throw-away cluster ends when the process that wanted the cluster does, and takes the folder with all data along.
 /// The owner removes it itself where it can; one that was killed cannot.
 pub fn follow_owner() {
+    follow_owner_of(spawn::NODE_OF);
+}
+
+/// Like [`follow_owner`], for a service process. Does nothing in any other process.
+pub fn follow_owner_as_service() {
+    follow_owner_of(spawn::SERVICE_OF);
+}
+
+fn follow_owner_of(mark: &str) {
     let variable = |name| std::env::var_os(name);
-    let (Some(home), Some(owner)) = (variable(spawn::NODE_OF), variable(spawn::OWNER)) else { return };
+    let (Some(home), Some(owner)) = (variable(mark), variable(spawn::OWNER)) else { return };
     let Some(owner) = owner.to_str().and_then(|owner| serde_json::from_str::<Process>(owner).ok()) else { return };
     let home = PathBuf::from(home);
     let follow = move || {

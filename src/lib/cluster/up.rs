@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use super::description::{DescribedNode, PortChoice, numbered};
 use super::home::Home;
 use super::process::{Process, command_line};
+use super::provision::Provisioner;
 use super::recover::{self, log_of};
 use super::start::{self, Before, Undo};
-use super::{Cluster, ClusterError, ClusterState, NodeState, Readiness, State, Topic, settle};
+use super::{Cluster, ClusterError, ClusterState, Environment, NodeState, Readiness, State, Topic, settle};
 use crate::types::{BrokerId, Voting};
 
 /// The voters of a cluster: its first nodes, an odd number of them.
@@ -77,6 +78,11 @@ pub enum Came {
 impl Plan {
     /// Brings the cluster up.
     pub async fn up(&self) -> Result<Up, ClusterError> {
+        self.up_with(&Environment::default()).await
+    }
+
+    /// Brings the cluster up with changed options, then creates the users, ACLs, schemas and records of `environment`.
+    pub async fn up_with(&self, environment: &Environment) -> Result<Up, ClusterError> {
         let turn = loop {
             self.home.make()?;
             match self.home.turn().await {
@@ -87,18 +93,20 @@ impl Plan {
         };
         // Made before anything can fail, so that a folder that was made for nothing goes again. Whoever made it: another command may have had the
         // first turn, and then the cluster is there.
-        let mut undo = self.home.is_unused()?.then(|| Undo::new(&self.home, Before::Nothing));
+        let undo = self.home.is_unused()?.then(|| Undo::new(&self.home, Before::Nothing));
         let mut before = self.home.read()?;
         if let Some(state) = &mut before {
             recover::adopt(&self.home, state);
             settle(&self.home, state).await?;
         }
         let found = before.is_none().then(|| recover::from_running(&self.home)).flatten();
-        let state = match before.clone().or_else(|| found.clone()) {
+        let mut state = match before.clone().or_else(|| found.clone()) {
             Some(state) => self.fit(state)?,
             None => self.design()?,
         };
         self.check_replicas(&state)?;
+        state.change_options(&environment.changes)?;
+        environment.check(&state)?;
         // Who votes stands in the state, and in the quorum's own log where there is no state, or one from before all voted that are to.
         let is_settled = |state: &ClusterState| {
             let voters_count = state.nodes.iter().filter(|node| node.voter).count();
@@ -112,23 +120,25 @@ impl Plan {
             cluster.tell_faults().await?;
         }
         let missing: Vec<BrokerId> = cluster.state.nodes.iter().filter(|node| !node.state().lives()).map(NodeState::id).collect();
+        let (was_found, before) = (found.is_some(), before.or(found));
+        let mut undo =
+            undo.unwrap_or_else(|| Undo::new(&self.home, before.clone().map_or(Before::NoState, |state| Before::Was(Box::new(state)))));
         let came = if missing.is_empty() {
             let paused = cluster.state.nodes.iter().filter(|node| node.state() == State::Paused).map(NodeState::id).collect();
             start::make_topics(&cluster.home, &cluster.state, &self.topics).await?;
             self.home.write(&cluster.state)?;
-            undo.iter_mut().for_each(Undo::disarm);
-            Came::Already { found: found.is_some(), paused }
+            Came::Already { found: was_found, paused }
         } else {
             if cluster.state.living().is_empty() {
                 // What was wrong between the nodes ended with them. Noted still, it would come back with some later restart.
                 cluster.heal(&[])?;
             }
-            let before = before.or(found).map_or(Before::NoState, |state| Before::Was(Box::new(state)));
-            let mut undo = undo.unwrap_or_else(|| Undo::new(&self.home, before));
             let readiness = cluster.start_as_far(&missing, &self.program, &self.topics, &mut undo).await?;
-            undo.disarm();
             Came::Started { ids: missing, readiness }
         };
+        Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo)).await?;
+        Box::pin(Provisioner { cluster: &cluster, environment, program: &self.program }.run()).await?;
+        undo.disarm();
         if let Some(folder) = cluster.state.data_folder() {
             self.home.note_data(folder)?;
         }
@@ -189,6 +199,7 @@ impl Plan {
         };
         let mut state = ClusterState::new(self.home.name(), described.iter().enumerate().map(node).collect());
         state.owner = self.owner.clone();
+        state.options = self.home.options()?;
         self.set_ports(&mut state)?;
         self.set(&mut state);
         Ok(state)

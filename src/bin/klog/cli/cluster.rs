@@ -9,6 +9,19 @@ const CLUSTER: Flag =
     plain("cluster", "NAME", "Local cluster name\nDefaults to KLOG_CLUSTER, then to the only existing cluster, then to 'dev'.")
         .live(Live::Clusters);
 const NODES: Flag = plains("node", "N", "Node IDs");
+const TARGETS: Flag = plains("node", "N", "Node IDs, or the services registry, console and issuer");
+const FILE: Flag = one("file", "FILE", "Read the cluster definition from a YAML file").short('f').live(Live::Files);
+const TLS: Flag = switch("tls", "Require TLS, with a generated CA and certificate");
+const SASL: Flag =
+    one("sasl", "MECHANISM", "Require SASL, with a generated user\nOne of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.");
+const EXPOSE: Flag = one(
+    "expose",
+    "HOST",
+    "Add a listener that containers reach at HOST\n\
+     An IPv4 address such as 172.17.0.1 is the only address bound. A name such as host.docker.internal binds all interfaces.",
+);
+const WITH: Flag = many("with", "SERVICES", "Also run services: registry, console\nSeparate them with commas. SERVICE:PORT sets the port.");
+const WITHOUT: Flag = many("without", "NAMES", "Turn off tls, sasl, expose, registry or console");
 const SET: Flag = many("set", "KEY=VALUE", "Set a broker config on every node (repeatable)");
 const YES: Flag = switch("yes", "Do not ask for confirmation").short('y');
 
@@ -40,6 +53,7 @@ pub const VERB: Verb = Verb {
         ADD,
         DECOMMISSION,
         LOGS,
+        ISSUER,
         DOWN,
         RM,
         LIST,
@@ -65,11 +79,19 @@ const UP: Verb = Verb {
            port      port of the first node\n\
            data      data directory\n\
            settings  broker configs for every node\n\
-           topics    {NAME: {partitions, replicas, configs}}\n\n\
+           topics    {NAME: {partitions, replicas, configs}}\n\
+           users     a list of {name, password}\n\
+           acls      a list of {user, allow or deny, topic, group, …}\n\
+           schemas   a list of {subject, file, …}\n\
+           seeds     a list of {topic, file, …}, loaded once\n\
+           tls, sasl, expose and with, like the flags\n\n\
+           The options --tls, --sasl, --expose and --with are saved until --without turns them off. klog writes client properties for \
+           Java and librdkafka to the cluster's directory. Its own commands need no flags to connect.\n\n\
            Flags override the file. Broker configs are saved for later starts. With -f, the file's configs replace all saved ones.",
     examples: &[
         ("klog cluster up -d", "Start three nodes on 127.0.0.1:9092, 9093 and 9094"),
         ("klog cluster up -n 5 --name big --port auto -d", "Start a second cluster with five nodes on free ports"),
+        ("klog cluster up -d --tls --sasl SCRAM-SHA-512 --with registry", "Start a secured cluster with a schema registry"),
         ("klog cluster up -f cluster.yaml", "Start the cluster defined in a file, in the foreground"),
     ],
     flags: &[
@@ -83,7 +105,12 @@ const UP: Verb = Verb {
             "Port of the first node [default: 9092]\nThe other nodes use the following ports. 'auto' picks free ports.",
         ),
         switch("detach", "Run the cluster in the background").short('d'),
-        one("file", "FILE", "Read the cluster definition from a YAML file").short('f').live(Live::Files),
+        FILE,
+        TLS,
+        SASL,
+        EXPOSE,
+        WITH,
+        WITHOUT,
         SET,
         many("unset", "KEY", "Remove a saved broker config (repeatable)"),
     ],
@@ -98,6 +125,8 @@ const RUN: Verb = Verb {
            Nothing is left behind unless klog itself is killed while no node is running.\n\n\
            The command gets the broker addresses in KLOG_BROKERS and BOOTSTRAP_SERVERS, and this klog first in its PATH. KLOG_CLUSTER \
            is set, so 'klog cluster kill' and similar subcommands act on this cluster.\n\n\
+           Depending on the options, it also gets SCHEMA_REGISTRY_URL, KLOG_CONSOLE_URL, KLOG_TOKEN_URL, KLOG_EXPOSED_BROKERS, and the \
+           paths KLOG_JAVA_PROPERTIES and KLOG_LIBRDKAFKA_PROPERTIES. With -f, the file's name, data and node ports are ignored.\n\n\
            Exits with the command's exit code, or with 1 if the command succeeded but a node crashed unexpectedly. Ctrl-C goes to the \
            command. If a signal terminates the command, its child processes are terminated too, except daemons (setsid) and processes \
            that ignore SIGHUP.",
@@ -107,6 +136,12 @@ const RUN: Verb = Verb {
     ],
     flags: &[
         one("nodes", "N", "Number of nodes [default: 3]").short('n'),
+        FILE,
+        TLS,
+        SASL,
+        EXPOSE,
+        WITH,
+        WITHOUT,
         SET,
         rest("command", "CMD", "Command to run, with its arguments"),
     ],
@@ -118,7 +153,7 @@ const STATUS: Verb = Verb {
     name: "status",
     about: "Show the state of each node in a local cluster",
     more: "A node's state is running, paused, stopped, killed (by 'klog cluster kill') or died (exited unexpectedly). The command fails \
-           if a node died. Use -v to show the data directories.",
+           if a node or service died. Use -v to show the data directories.",
     examples: &[("klog cluster status --watch", "Watch the node states")],
     flags: &[CLUSTER, NAME, switch("watch", "Refresh every second")],
     verbs: &[],
@@ -130,7 +165,7 @@ const KILL: Verb = Verb {
     about: "Kill nodes to simulate a crash (SIGKILL)",
     more: "",
     examples: &[("klog cluster kill 2", "Simulate a crash of node 2")],
-    flags: &[NODES.required(), NAME],
+    flags: &[TARGETS.required(), NAME],
     verbs: &[],
     run: Some(cluster::nodes::kill),
 };
@@ -166,7 +201,7 @@ const STOP: Verb = Verb {
     about: "Stop nodes gracefully, transferring leadership first",
     more: "",
     examples: &[("klog cluster stop 2", "Perform a controlled shutdown of node 2")],
-    flags: &[NODES.required(), NAME],
+    flags: &[TARGETS.required(), NAME],
     verbs: &[],
     run: Some(cluster::nodes::stop),
 };
@@ -176,7 +211,7 @@ const START: Verb = Verb {
     about: "Start stopped nodes on their previous ports",
     more: "Waits until the nodes accept records. If all nodes were down, leadership returns to the preferred replicas.",
     examples: &[("klog cluster start 2", "Start node 2 and let it catch up")],
-    flags: &[NODES.required(), NAME],
+    flags: &[TARGETS.required(), NAME],
     verbs: &[],
     run: Some(cluster::nodes::start),
 };
@@ -184,11 +219,11 @@ const START: Verb = Verb {
 const RESTART: Verb = Verb {
     name: "restart",
     about: "Restart nodes gracefully",
-    more: "Restarts all nodes if none is given. Nodes that are not running are started first. After a restart of all nodes, leadership \
-           returns to the preferred replicas that are in the ISR, unless auto.leader.rebalance.enable is false.",
+    more: "Restarts all nodes and services if none is given. Nodes that are not running are started first. After a restart of all \
+           nodes, leadership returns to the preferred replicas that are in the ISR, unless auto.leader.rebalance.enable is false.",
     examples: &[("klog cluster restart --rolling", "Restart every node while the cluster stays available")],
     flags: &[
-        NODES,
+        TARGETS,
         NAME,
         switch(
             "rolling",
@@ -295,13 +330,24 @@ const LOGS: Verb = Verb {
            when that cluster is removed.",
     examples: &[("klog cluster logs 2 -f", "Follow the log of node 2")],
     flags: &[
-        plains("node", "N", "Node IDs [default: all]"),
+        plains("node", "N", "Node IDs or services [default: all]"),
         NAME,
         switch("follow", "Keep printing new lines").short('f'),
         one("tail", "LINES", "Print only the last LINES lines of each node"),
     ],
     verbs: &[],
     run: Some(cluster::logs::run),
+};
+
+const ISSUER: Verb = Verb {
+    name: "issuer",
+    about: "Serve OAuth tokens for a local cluster",
+    more: "'klog cluster up --sasl OAUTHBEARER' starts this service for you. It prints its URL and issues JWTs that are valid for one \
+           hour. The client ID and secret are the name and password of a user of the cluster.",
+    examples: &[("klog cluster issuer --listen 127.0.0.1:8090", "Serve tokens on an additional port")],
+    flags: &[NAME, one("listen", "HOST:PORT", "Address to listen on [default: 127.0.0.1:0]")],
+    verbs: &[],
+    run: Some(cluster::services::issuer),
 };
 
 const DOWN: Verb = Verb {

@@ -78,8 +78,9 @@ pub fn failure(error: ClusterError) -> Failure {
         }
         ClusterError::DataOfOther { name, .. } => failed("data_of_other")
             .hint(format!("choose another directory with --data DIR, or start that cluster: klog cluster up --name {}", word(&name))),
-        ClusterError::Died { last_words, .. } if last_words.contains("--first-user") => failed(NOT_STARTED)
-            .hint("local clusters have no --first-user, and their first listener cannot use SASL; to test SASL, use 'klog serve'"),
+        ClusterError::Died { last_words, .. } if last_words.contains("--first-user") => {
+            failed(NOT_STARTED).hint("local clusters have no --first-user: use --sasl MECHANISM, which generates a user")
+        }
         ClusterError::Died { .. } | ClusterError::Spawn { .. } | ClusterError::NotReady { .. } => failed(NOT_STARTED),
         ClusterError::LastNode { .. } => failed("last_node"),
         ClusterError::TooFewNodes { tp, left, .. } => failed("too_few_nodes").hint(format!(

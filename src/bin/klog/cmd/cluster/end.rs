@@ -17,8 +17,7 @@ pub fn down(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let home = home(matches)?;
     let (name, stopped) = runtime()?.block_on(interruptible(talk, "stopping the nodes", async {
         let mut cluster = Cluster::open(&home).await?;
-        let ids = cluster.state().ids();
-        Ok((cluster.state().name.clone(), cluster.stop(&ids).await?))
+        Ok((cluster.state().name.clone(), cluster.down().await?))
     }))?;
     for stopped in stopped.iter().filter(|stopped| stopped.killed) {
         talk.warn(format!("node {} did not stop and was killed", stopped.id));

@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
-use klog::cluster::{Cluster, ClusterState, Home, NodeState};
-use klog::types::BrokerId;
-use serde_json::json;
+use klog::cluster::{Cluster, ClusterState, Home, NodeState, ServiceStatus};
+use serde_json::{Value, json};
 
-use super::{failure, home, node_ids, runtime};
+use super::{failure, home, runtime, services};
 use crate::flags::number;
 use crate::output::{Talk, is_abandoned};
 use crate::process::signals::Stop;
@@ -22,7 +21,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// One node's log, read as far as there are whole lines.
 struct Log {
-    id: BrokerId,
+    /// The node id or service name.
+    name: String,
+    /// The JSON fields that identify it.
+    fields: Value,
     /// Lines begin with its number.
     is_named: bool,
     /// Lines are written as objects.
@@ -38,28 +40,33 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let home = home(matches)?;
     let tail: Option<usize> = number(matches, "tail")?;
     let state = Cluster::peek(&home).map_err(failure)?;
-    let ids: Vec<BrokerId> = node_ids(matches)?;
+    let (ids, services) = services::targets(matches, &home)?;
+    let is_of_all = ids.is_empty() && services.is_empty();
+    let services = home.services().into_iter().filter(|status| is_of_all || services.contains(&status.service)).collect();
     let mut logs = Vec::new();
     let named: Result<Vec<&NodeState>, _> = ids.iter().map(|id| state.node(*id)).collect();
-    add(&mut logs, if ids.is_empty() { state.nodes.iter().collect() } else { named.map_err(failure)? }, talk);
+    add(&mut logs, if is_of_all { state.nodes.iter().collect() } else { named.map_err(failure)? }, services, talk);
     for log in &mut logs {
         let lines = log.lines()?;
         let from = tail.map_or(0, |tail| lines.len().saturating_sub(tail));
         log.write(lines.get(from..).unwrap_or_default())?;
     }
     match matches.get_flag("follow") {
-        true => runtime()?.block_on(follow(&home, &state, ids.is_empty(), logs, talk)),
+        true => runtime()?.block_on(follow(&home, &state, is_of_all, logs, talk)),
         // A last line without an end is data too.
         false => logs.iter_mut().try_for_each(Log::write_begun),
     }
 }
 
-/// Takes in the logs of those nodes that are not among them.
-fn add(logs: &mut Vec<Log>, mut nodes: Vec<&NodeState>, talk: Talk) {
-    nodes.retain(|node| !logs.iter().any(|log| log.id == node.id()));
-    let new =
-        |node: &NodeState| Log { id: node.id(), is_named: false, json: talk.json, path: node.log.clone(), input: None, begun: Vec::new() };
-    logs.extend(nodes.into_iter().map(new));
+/// Adds the logs that are not in the list yet.
+fn add(logs: &mut Vec<Log>, nodes: Vec<&NodeState>, services: Vec<ServiceStatus>, talk: Talk) {
+    let nodes = nodes.into_iter().map(|node| (node.id().to_string(), json!({ "node": node.id().get() }), node.log.clone()));
+    let services = services.into_iter().map(|status| (status.service.to_string(), json!({ "service": status.service }), status.log));
+    for (name, fields, path) in nodes.chain(services) {
+        if logs.iter().all(|log| log.name != name) {
+            logs.push(Log { name, fields, is_named: false, json: talk.json, path, input: None, begun: Vec::new() });
+        }
+    }
     let several = 1 < logs.len();
     logs.iter_mut().for_each(|log| log.is_named = several);
 }
@@ -72,7 +79,7 @@ async fn follow(home: &Home, state: &ClusterState, is_of_all: bool, mut logs: Ve
         if let Ok(Some(now)) = home.read()
             && is_of_all
         {
-            add(&mut logs, now.nodes.iter().collect(), talk);
+            add(&mut logs, now.nodes.iter().collect(), home.services(), talk);
         }
         for log in &mut logs {
             let is_replaced = log.is_replaced();
@@ -126,11 +133,13 @@ impl Log {
         for line in lines {
             if self.json {
                 let text = String::from_utf8_lossy(line.strip_suffix(b"\n").unwrap_or(line));
-                writeln!(stdout, "{}", json!({ "node": self.id.get(), "line": text }))?;
+                let mut object = self.fields.clone();
+                object["line"] = json!(text);
+                writeln!(stdout, "{object}")?;
                 continue;
             }
             if self.is_named {
-                write!(stdout, "{}: ", self.id)?;
+                write!(stdout, "{}: ", self.name)?;
             }
             stdout.write_all(line)?;
         }

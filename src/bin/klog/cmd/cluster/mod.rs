@@ -7,6 +7,7 @@ pub mod logs;
 pub mod members;
 pub mod nodes;
 pub mod run;
+pub mod services;
 pub mod status;
 pub mod up;
 
@@ -104,8 +105,12 @@ fn name(matches: &ArgMatches) -> Result<Option<&str>, Failure> {
 
 /// The nodes that were named, each once, in the order of naming.
 fn node_ids(matches: &ArgMatches) -> Result<Vec<BrokerId>, Failure> {
+    unique_node_ids(texts(matches, "node").into_iter())
+}
+
+fn unique_node_ids<'a>(words: impl Iterator<Item = &'a str>) -> Result<Vec<BrokerId>, Failure> {
     let mut ids = Vec::new();
-    for word in texts(matches, "node") {
+    for word in words {
         let id = node_id(word)?;
         if !ids.contains(&id) {
             ids.push(id);

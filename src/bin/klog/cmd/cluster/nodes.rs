@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::cluster::{Cluster, ClusterError, ClusterState, Ends, Readiness, State, Status, spread_leaders, stranded};
+use klog::cluster::{Cluster, ClusterError, ClusterState, Ends, Home, Readiness, State, Status, spread_leaders, stranded};
 use klog::types::BrokerId;
 use serde_json::json;
 
-use super::{failure, home, interruptible, interruptible_by, node_ids, program, runtime, unless_kept};
+use super::{failure, home, interruptible, interruptible_by, node_ids, program, runtime, services, unless_kept};
 use crate::exit::Failure;
 use crate::output::Talk;
 use crate::output::report::{Report, count_of, nodes_of};
@@ -18,7 +18,13 @@ const WHOLE_MAX: Duration = Duration::from_secs(120);
 
 /// Kills nodes.
 pub fn kill(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    each(matches, talk, "killed", async |cluster, id| cluster.kill(id))?;
+    let home = home(matches)?;
+    let (ids, services) = services::targets(matches, &home)?;
+    let (cluster, mut report) = each(&home, ids, talk, "killed", async |cluster, id| cluster.kill(id))?;
+    cluster.kill_services(&services);
+    drop(cluster);
+    services::report(&mut report, &home, &services);
+    report.finish()?;
     tell_stranded(matches, talk)
 }
 
@@ -51,8 +57,9 @@ pub fn pause(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
 /// Topics have one replica unless somebody says otherwise, which who takes a node away to see a failover does not expect.
 fn tell_stranded(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let Some(state) = home(matches)?.read().ok().flatten().filter(|_| !talk.quiet) else { return Ok(()) };
-    let topics = runtime()?.block_on(stranded(&state, &node_ids(matches)?));
+    let home = home(matches)?;
+    let Some(state) = home.read().ok().flatten().filter(|_| !talk.quiet) else { return Ok(()) };
+    let topics = runtime()?.block_on(stranded(&state, &services::targets(matches, &home)?.0));
     let Some(first) = topics.first() else { return Ok(()) };
     let more = if topics.len() == 1 { String::new() } else { format!(" and {}", count_of(topics.len() as u64 - 1, "other topic")) };
     talk.note(format!(
@@ -64,7 +71,8 @@ fn tell_stranded(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 
 /// Lets nodes go on.
 pub fn resume(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    each(matches, talk, "running", async |cluster, id| cluster.resume(id).await)
+    let (_, report) = each(&home(matches)?, node_ids(matches)?, talk, "running", async |cluster, id| cluster.resume(id).await)?;
+    report.finish()
 }
 
 fn report(talk: Talk) -> Report {
@@ -80,24 +88,23 @@ fn fail(report: &mut Report, id: BrokerId, error: ClusterError) {
 }
 
 fn each(
-    matches: &ArgMatches,
+    home: &Home,
+    ids: Vec<BrokerId>,
     talk: Talk,
     state: &str,
     act: impl AsyncFn(&mut Cluster, BrokerId) -> Result<(), ClusterError>,
-) -> anyhow::Result<()> {
-    let (home, ids) = (home(matches)?, node_ids(matches)?);
+) -> anyhow::Result<(Cluster, Report)> {
     let mut report = report(talk);
     runtime()?.block_on(async {
-        let mut cluster = Cluster::open(&home).await.map_err(failure)?;
+        let mut cluster = Cluster::open(home).await.map_err(failure)?;
         for id in ids {
             match act(&mut cluster, id).await {
                 Ok(()) => add(&mut report, id, state),
                 Err(error) => fail(&mut report, id, error),
             }
         }
-        anyhow::Ok(())
-    })?;
-    report.finish()
+        Ok((cluster, report))
+    })
 }
 
 /// The nodes of `ids` that the cluster has; the others are reported.
@@ -113,11 +120,14 @@ fn known(cluster: &Cluster, ids: Vec<BrokerId>, report: &mut Report) -> Vec<Brok
 
 /// Stops nodes.
 pub fn stop(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let (home, ids) = (home(matches)?, node_ids(matches)?);
+    let home = home(matches)?;
+    let (ids, services) = services::targets(matches, &home)?;
     let mut report = report(talk);
     runtime()?.block_on(interruptible(talk, "stopping", async {
         let mut cluster = Cluster::open(&home).await?;
         let ids = known(&cluster, ids, &mut report);
+        cluster.stop_services(&services).await;
+        services::report(&mut report, &home, &services);
         stop_all(&mut cluster, &ids, &mut report, talk).await
     }))?;
     report.finish()?;
@@ -140,7 +150,8 @@ async fn stop_all(cluster: &mut Cluster, ids: &[BrokerId], report: &mut Report, 
 
 /// Starts nodes.
 pub fn start(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let (home, ids, program) = (home(matches)?, node_ids(matches)?, program()?);
+    let (home, program) = (home(matches)?, program()?);
+    let (ids, services) = services::targets(matches, &home)?;
     let mut report = report(talk);
     let started = runtime()?.block_on(interruptible(talk, "starting", async {
         let mut cluster = Cluster::open(&home).await?;
@@ -151,15 +162,16 @@ pub fn start(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         for id in living {
             add(&mut report, id, &cluster.state().node(id)?.state().to_string());
         }
-        if idle.is_empty() {
-            return Ok(());
+        if !idle.is_empty() {
+            let readiness = cluster.start(&idle, &program).await?;
+            tell(readiness, talk);
+            if readiness == Readiness::TakesRecords {
+                see_to_leaders(cluster.state(), &idle, talk).await;
+            }
+            idle.iter().for_each(|id| add(&mut report, *id, "running"));
         }
-        let readiness = cluster.start(&idle, &program).await?;
-        tell(readiness, talk);
-        if readiness == Readiness::TakesRecords {
-            see_to_leaders(cluster.state(), &idle, talk).await;
-        }
-        idle.iter().for_each(|id| add(&mut report, *id, "running"));
+        cluster.start_services(&services, &program).await?;
+        services::report(&mut report, &home, &services);
         Ok(())
     }));
     started.map_err(|error| unless_kept(error, &home, "up -d"))?;
@@ -201,7 +213,8 @@ pub async fn see_to_leaders(state: &ClusterState, started: &[BrokerId], talk: Ta
 
 /// Stops and starts nodes, all at once or one after the other.
 pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let (home, mut ids, program) = (home(matches)?, node_ids(matches)?, program()?);
+    let (home, program) = (home(matches)?, program()?);
+    let (mut ids, mut services) = services::targets(matches, &home)?;
     let rolling = matches.get_flag("rolling");
     let mut report = report(talk);
     runtime()?.block_on(async {
@@ -212,8 +225,8 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             Ok(cluster)
         };
         let mut cluster = interruptible_by(&mut ends, talk, "waiting for another command", opening).await?;
-        if ids.is_empty() {
-            ids = cluster.state().ids();
+        if ids.is_empty() && services.is_empty() {
+            (ids, services) = (cluster.state().ids(), services::all(&home));
         }
         let ids = known(&cluster, ids, &mut report);
         let mut all_take_records = true;
@@ -248,6 +261,12 @@ pub fn restart(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             };
             interruptible_by(&mut ends, talk, "checking partition leaders", seeing).await?;
         }
+        let restarting = async {
+            cluster.stop_services(&services).await;
+            cluster.start_services(&services, &program).await
+        };
+        interruptible_by(&mut ends, talk, "restarting the services", restarting).await?;
+        services::report(&mut report, &home, &services);
         anyhow::Ok(())
     })?;
     report.finish()

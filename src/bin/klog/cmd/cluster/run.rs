@@ -1,27 +1,34 @@
 //! `klog cluster run`: a command with a throw-away cluster around it.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use clap::ArgMatches;
-use klog::cluster::{self, Died, End, Ended, NODES_DEFAULT, Plan, ThrowAway};
+use klog::cluster::{self, Died, End, Ended, Environment, NODES_DEFAULT, Plan, State, ThrowAway, numbered};
 
-use super::{count, failure, interruptible_by, program, runtime, settings};
+use super::{count, failure, interruptible_by, program, runtime, services, settings};
 use crate::exit::{FAILED, Failure, Silent};
 use crate::output::Talk;
 use crate::process::signals;
 
 /// Runs the command and returns its exit code.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let nodes = count(matches)?.unwrap_or(NODES_DEFAULT);
+    let (described, environment) = services::definition(matches)?;
+    let mut nodes = count(matches)?.map(numbered).or(described.nodes).unwrap_or_else(|| numbered(NODES_DEFAULT));
+    // Concurrent runs may share the file.
+    nodes.iter_mut().for_each(|node| node.port = None);
     let words: Vec<OsString> = matches.get_many("command").unwrap_or_default().cloned().collect();
     if words.is_empty() {
         return Err(Failure::usage("no command was given").hint("use 'klog cluster run -- COMMAND…'").into());
     }
     let away = ThrowAway::new().map_err(failure)?;
-    let plan = away.plan(program()?, nodes, settings(matches, BTreeMap::new())?);
+    let plan = away.plan(program()?, nodes.len(), settings(matches, described.settings)?);
+    let plan = Plan { nodes: Some(nodes), topics: described.topics, ..plan };
     super::tell_overruled(&plan, talk);
-    let ended = runtime()?.block_on(run_command(&plan, &words, talk))?;
+    let ended = runtime()?.block_on(run_command(&plan, &environment, &words, talk))?;
+    let dead_services: Vec<_> = plan.home.services().into_iter().filter(|status| status.state == State::Died).collect();
+    for status in &dead_services {
+        talk.warn(format!("the {} died while the command was running\n{}", status.service, status.log_tail()).trim_end());
+    }
     drop(away);
     if ended.code != End::Interrupt.code() {
         // The command has dealt with any ^C.
@@ -29,18 +36,19 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     match ended.code {
         // The command may not have noticed, but what it tested was not whole.
-        0 if !ended.died.is_empty() => Err(Silent(FAILED).into()),
+        0 if !ended.died.is_empty() || !dead_services.is_empty() => Err(Silent(FAILED).into()),
         0 => Ok(()),
         code => Err(Silent(code).into()),
     }
 }
 
-async fn run_command(plan: &Plan, words: &[OsString], talk: Talk) -> anyhow::Result<Ended> {
+async fn run_command(plan: &Plan, environment: &Environment, words: &[OsString], talk: Talk) -> anyhow::Result<Ended> {
     let mut ends = signals::ends()?;
-    let up = interruptible_by(&mut ends, talk, "starting the nodes", plan.up()).await?;
+    let up = interruptible_by(&mut ends, talk, "starting the nodes", plan.up_with(environment)).await?;
     let state = up.cluster.state().clone();
     // The command has the cluster now, and may change it.
     drop(up);
+    services::warn_if_open(&state, talk);
     talk.explain(format!("{} in {}", state.brokers(), plan.home.folder().display()));
     let died = |died: &Died| talk.warn(format!("node {} died while the command was running{}{}", died.id, how(died), last_words(died)));
     let ended = cluster::run(&plan.home, &state, &plan.program, words, &mut ends, died).await;

@@ -4,11 +4,11 @@ use std::io;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::cluster::{Cluster, ClusterState, NodeStatus, Partitions, Role, State, Status};
+use klog::cluster::{Cluster, ClusterState, Home, NodeStatus, Partitions, Role, ServiceStatus, State, Status};
 use klog::inspect::awaiting_repair;
 use serde_json::{Value, json};
 
-use super::{failure, home, runtime};
+use super::{failure, home, runtime, services};
 use crate::exit::cluster::way_to_controller;
 use crate::exit::{FAILED, Silent};
 use crate::output::report::{count_of, list_of, or_dash, size_of};
@@ -26,10 +26,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             let state = Cluster::peek(&home).map_err(failure)?;
             if !matches.get_flag("watch") {
                 let status = Status::of(&state).await;
-                show(&status, talk)?;
-                return verdict(&status);
+                show(&home, &state, &status, talk)?;
+                return verdict(&home, &status);
             }
-            draw(&state, talk).await?;
+            draw(&home, &state, talk).await?;
             if is_abandoned(&io::stdout()) {
                 return Ok(());
             }
@@ -39,20 +39,22 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
 }
 
 /// One picture after the other.
-pub async fn draw(state: &ClusterState, talk: Talk) -> anyhow::Result<()> {
+pub async fn draw(home: &Home, state: &ClusterState, talk: Talk) -> anyhow::Result<()> {
     let status = Status::of(state).await;
-    if next_picture(talk)? { show(&status, talk) } else { Ok(()) }
+    if next_picture(talk)? { show(home, state, &status, talk) } else { Ok(()) }
 }
 
-fn show(status: &Status, talk: Talk) -> anyhow::Result<()> {
+fn show(home: &Home, state: &ClusterState, status: &Status, talk: Talk) -> anyhow::Result<()> {
     if talk.json {
-        talk.object(&object(status))?;
+        talk.object(&services::with_details(object(status), home, state))?;
         return Ok(());
     }
     // Where the data are makes lines long, and is seldom asked.
     let shown = if talk.verbose { HEADERS.len() } else { HEADERS.len() - 1 };
-    let rows = status.nodes.iter().map(|node| row(node).into_iter().take(shown).collect()).collect::<Vec<_>>();
+    let rows = status.nodes.iter().map(row).chain(home.services().into_iter().map(service_row));
+    let rows = rows.map(|row| row.into_iter().take(shown).collect()).collect::<Vec<_>>();
     talk.table(&HEADERS[..shown], &rows)?;
+    services::note_access(state, talk);
     for node in &status.nodes {
         let (id, damaged) = (node.node.id(), awaiting_repair(&node.node.data));
         if !damaged.is_empty() {
@@ -110,6 +112,12 @@ fn row(node: &NodeStatus) -> Vec<String> {
     ]
 }
 
+fn service_row(status: ServiceStatus) -> Vec<String> {
+    let mut row = vec![status.service.to_string(), or_dash(status.pid), or_dash(status.url), status.state.to_string()];
+    row.resize(HEADERS.len(), "-".to_owned());
+    row
+}
+
 fn object(status: &Status) -> Value {
     let nodes: Vec<Value> = status.nodes.iter().map(node_object).collect();
     json!({
@@ -131,8 +139,8 @@ fn node_object(node: &NodeStatus) -> Value {
 }
 
 /// A node that ended by itself is a failure, for whoever asks in a script.
-fn verdict(status: &Status) -> anyhow::Result<()> {
-    match status.nodes.iter().any(|node| node.state == State::Died) {
+fn verdict(home: &Home, status: &Status) -> anyhow::Result<()> {
+    match status.nodes.iter().any(|node| node.state == State::Died) || home.services().iter().any(|service| service.state == State::Died) {
         true => Err(Silent(FAILED).into()),
         false => Ok(()),
     }

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, IsTerminal, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
-use klog::client::{Client, ClientConfig};
+use klog::client::Client;
 use klog::cluster::{
     self, Came, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Ends, Home, NodeState, Plan, PortChoice, Readiness, Status, Up,
     Watch, numbered,
@@ -16,7 +16,7 @@ use klog::toolkit::topic_config::lower_defaults;
 use serde_json::json;
 
 use super::run::{how, last_words};
-use super::{count, failure, interruptible_by, nodes, program, runtime, settings, status, tell_overruled, unless_kept};
+use super::{count, failure, interruptible_by, nodes, program, runtime, services, settings, status, tell_overruled, unless_kept};
 use crate::cmd::topic::apply;
 use crate::exit::{Failure, Silent, advice};
 use crate::flags::{text, texts};
@@ -34,7 +34,8 @@ const SAID_MAX: usize = 5;
 
 /// Brings the cluster up.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let plan = plan(matches)?;
+    let (described, environment) = services::definition(matches)?;
+    let plan = plan(matches, described)?;
     tell_overruled(&plan, talk);
     let kept = plan.home.read().ok().flatten();
     let detach = matches.get_flag("detach");
@@ -43,12 +44,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let mut ends = signals::ends()?;
         let began = Instant::now();
         let again = if detach { "up -d" } else { "up" };
-        let up = interruptible_by(&mut ends, talk, "starting the nodes", plan.up()).await.map_err(|error| match plan.anew {
-            // What a file says takes the place of what was kept.
-            true => error,
-            false => unless_kept(error, &plan.home, again),
-        })?;
-        match tell(&up, began.elapsed(), talk) {
+        let up =
+            interruptible_by(&mut ends, talk, "starting the nodes", plan.up_with(&environment)).await.map_err(|error| match plan.anew {
+                // What a file says takes the place of what was kept.
+                true => error,
+                false => unless_kept(error, &plan.home, again),
+            })?;
+        match tell(&up, &plan.home, began.elapsed(), talk) {
             // Who ends here leaves nodes behind that were to end with it.
             Err(error) if !detach => talk.warn(format!("cannot print the broker addresses: {error}")),
             told => told?,
@@ -77,11 +79,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     })
 }
 
-fn plan(matches: &ArgMatches) -> anyhow::Result<Plan> {
-    let mut described = match text(matches, "file") {
-        Some(file) => Description::read(Path::new(file)).map_err(failure)?,
-        None => Description::default(),
-    };
+fn plan(matches: &ArgMatches, mut described: Description) -> anyhow::Result<Plan> {
     let meant = cluster::named_by_environment();
     let name = match (super::name(matches)?.map(str::to_owned).or(described.name), meant) {
         // All other verbs would go on to mean that one.
@@ -154,7 +152,7 @@ fn unset(matches: &ArgMatches, home: &Home) -> Result<Vec<String>, Failure> {
     Ok(keys.into_iter().map(str::to_owned).collect())
 }
 
-fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyhow::Result<()> {
+fn tell(Up { cluster, came, outdated }: &Up, home: &Home, took: Duration, talk: Talk) -> anyhow::Result<()> {
     let state = cluster.state();
     let name = &state.name;
     match came {
@@ -182,12 +180,19 @@ fn tell(Up { cluster, came, outdated }: &Up, took: Duration, talk: Talk) -> anyh
         let nodes = nodes_of(outdated);
         talk.warn(format!("{nodes} {are} still running with the old config; apply the new one with 'klog cluster restart --rolling'"));
     }
+    services::note_access(state, talk);
+    services::warn_if_open(state, talk);
+    for status in home.services() {
+        talk.note(format!("{}: {}", status.service, status.url.unwrap_or_else(|| status.state.to_string())));
+    }
     let started = match came {
         Came::Started { ids, .. } => ids.iter().map(|id| id.get()).collect(),
         Came::Already { .. } => Vec::new(),
     };
     match talk.json {
-        true => talk.object(&json!({ "name": name, "brokers": state.brokers(), "started": started }))?,
+        true => {
+            talk.object(&services::with_details(json!({ "name": name, "brokers": state.brokers(), "started": started }), home, state))?
+        }
         false => {
             talk.line(state.brokers())?;
             io::stdout().flush()?;
@@ -205,7 +210,7 @@ async fn tell_silent(state: &ClusterState, talk: Talk) {
 
 /// A file makes the topics that are missing. Who has changed another one in it is to know that this did nothing.
 async fn tell_differences(state: &ClusterState, described: &[cluster::Topic], talk: Talk) {
-    let asking = async { apply::differences(&Client::connect(ClientConfig::new(&state.brokers())).await?, described).await };
+    let asking = async { apply::differences(&Client::connect(state.client_config(&state.brokers())).await?, described).await };
     // The cluster is up, whatever comes of this.
     if let Ok(Ok(differences)) = tokio::time::timeout(DIFFERENCES_MAX, asking).await {
         for difference in differences {
@@ -244,7 +249,7 @@ async fn stay(home: &Home, state: &ClusterState, mut ends: Ends, talk: Talk) -> 
             _ = next.tick() => match home.read() {
                 Ok(Some(state)) if draws && !is_in_background() => {
                     // A terminal that is gone fails before its signal is heard, and the nodes are still to be stopped.
-                    let _ = status::draw(&state, talk).await;
+                    let _ = status::draw(home, &state, talk).await;
                     said.iter().for_each(|words| talk.note(words));
                     talk.note(END);
                 }
@@ -263,7 +268,10 @@ async fn is_down(home: &Home) -> bool {
         return false;
     }
     // Where the other command takes longer than anybody waits, the next change is looked at again.
-    Cluster::open(home).await.is_ok_and(|cluster| all_stopped(cluster.state()))
+    let Some(cluster) = Cluster::open(home).await.ok().filter(|cluster| all_stopped(cluster.state())) else { return false };
+    // The foreground command is about to exit, and must leave nothing running.
+    cluster.stop_services(&services::all(home)).await;
+    true
 }
 
 fn tell_change(change: &Change, talk: Talk) {
@@ -284,11 +292,7 @@ fn words_of(change: &Change) -> String {
 /// Stops all nodes; another signal kills them at once.
 async fn down(home: &Home, mut ends: Ends, talk: Talk) -> anyhow::Result<()> {
     talk.note("stopping the nodes; press Ctrl-C again to kill them");
-    let stop = async {
-        let mut cluster = Cluster::open(home).await?;
-        let ids = cluster.state().ids();
-        cluster.stop(&ids).await
-    };
+    let stop = async { Cluster::open(home).await?.down().await };
     tokio::select! {
         stopped = stop => {
             for stopped in stopped.map_err(failure)?.iter().filter(|stopped| stopped.killed) {
