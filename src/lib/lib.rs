@@ -13,6 +13,8 @@ pub mod os;
 mod partition;
 pub mod raft;
 pub mod replica;
+#[doc(hidden)]
+pub mod schema;
 #[cfg(test)]
 mod sim;
 #[doc(hidden)]

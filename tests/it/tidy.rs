@@ -13,6 +13,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("wire", &["types"]),
     ("config", &["types"]),
     ("access", &["types"]),
+    ("schema", &[]),
     ("log", &["types", "os", "wire", "config"]),
     ("replica", &["types", "config"]),
     ("raft", &["types", "os", "wire", "config"]),
@@ -28,7 +29,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn", "partition"]),
 ];
 /// What the binary may name as `klog::Y`.
-const BINARY_MAY_IMPORT: &[&str] = &["types", "config", "client", "broker", "cluster", "inspect", "toolkit"];
+const BINARY_MAY_IMPORT: &[&str] = &["types", "config", "client", "broker", "cluster", "inspect", "toolkit", "schema"];
 /// The modules of the binary; each may name those before it.
 const BINARY_ORDER: &[&str] = &["exit", "flags", "output", "process", "session", "cmd", "cli", "main"];
 /// Modules that are pure: no clock, no thread, no order that depends on a hasher.

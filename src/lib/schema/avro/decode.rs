@@ -1,0 +1,272 @@
+//! Converts Avro's binary encoding to JSON text in one pass.
+
+use super::decimal::Decimal;
+use super::{AvroSchema, Binary, DURATION_PARTS, JsonKind, OutputLimit, Record, Temporal, Type, TypeId, Union};
+use crate::schema::DataError;
+use crate::schema::error::excerpt;
+use crate::schema::json::{close, write_scalar};
+
+pub(super) fn decode(schema: &AvroSchema, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
+    let mut decoder = Decoder { schema, input: Input(payload), limit: OutputLimit::new(payload, out), out };
+    decoder.value(schema.root, 0).map_err(|error| *error)?;
+    match decoder.input.0.len() {
+        0 => Ok(()),
+        left => Err(DataError::new(format!("a payload of {} bytes", payload.len() - left), format!("{} bytes", payload.len()))),
+    }
+}
+
+/// Reads the content of a `big-decimal`: the unscaled value as `bytes`, then the scale as an `int`.
+pub(super) fn big_decimal(bytes: &[u8]) -> Option<Decimal> {
+    let mut input = Input(bytes);
+    Decimal::from_bytes(input.bytes().ok()?, input.int().ok()?).filter(|_| input.0.is_empty())
+}
+
+enum Failure {
+    /// What the payload holds in place of the current type.
+    Found(String),
+    /// The error of a value inside the current one.
+    Nested(Box<DataError>),
+}
+
+#[cold]
+fn found(what: impl ToString) -> Failure {
+    Failure::Found(what.to_string())
+}
+
+struct Decoder<'a> {
+    schema: &'a AvroSchema,
+    input: Input<'a>,
+    out: &'a mut Vec<u8>,
+    limit: OutputLimit,
+}
+
+impl Decoder<'_> {
+    /// Every value prints at least one byte, so the output limit also bounds the time.
+    fn value(&mut self, id: TypeId, depth: usize) -> Result<(), Box<DataError>> {
+        self.limit.check(self.out, depth)?;
+        let avro_type = self.schema.get(id);
+        self.typed(avro_type, depth + 1).map_err(|failure| match failure {
+            Failure::Found(found) => Box::new(DataError::new(self.schema.describe(avro_type), found)),
+            Failure::Nested(error) => error,
+        })
+    }
+
+    #[inline]
+    fn typed(&mut self, avro_type: &Type, depth: usize) -> Result<(), Failure> {
+        let (input, out) = (&mut self.input, &mut *self.out);
+        match avro_type {
+            Type::Null => out.extend_from_slice(b"null"),
+            Type::Boolean => match input.array()? {
+                [byte @ (0 | 1)] => write_scalar(byte == 1, out),
+                [byte] => return Err(found(format_args!("byte {byte}"))),
+            },
+            Type::Int(temporal) => write_integer(input.int()?.into(), *temporal, out),
+            Type::Long(temporal) => write_integer(input.long()?, *temporal, out),
+            Type::Float => write_float(f32::from_le_bytes(input.array()?), out),
+            Type::Double => write_float(f64::from_le_bytes(input.array()?), out),
+            Type::String => write_scalar(input.string()?, out),
+            Type::Bytes(binary) => return write_binary(input.bytes()?, *binary, out),
+            Type::Fixed(_, size, binary) => return write_binary(input.take(*size)?, *binary, out),
+            Type::Enum(_, enumeration) => write_scalar(input.choice(&enumeration.symbols)?.as_str(), out),
+            Type::Record(_, record) => return self.record(record, depth),
+            Type::Array(items) => return self.array(*items, depth),
+            Type::Map(values) => return self.map(*values, depth),
+            Type::Union(union) => return self.union(union, depth),
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, record: &Record, depth: usize) -> Result<(), Failure> {
+        self.out.push(b'{');
+        for field in &record.fields {
+            write_name(&field.name, self.out);
+            self.value(field.type_id, depth).map_err(|error| Failure::Nested(error.in_field(&field.name).into()))?;
+            self.out.push(b',');
+        }
+        close(b'}', self.out);
+        Ok(())
+    }
+
+    fn array(&mut self, items: TypeId, depth: usize) -> Result<(), Failure> {
+        self.out.push(b'[');
+        let (mut left, mut index) = (0, 0);
+        while self.input.next_item(&mut left)? {
+            self.value(items, depth).map_err(|error| Failure::Nested(error.in_item(index).into()))?;
+            self.out.push(b',');
+            index += 1;
+        }
+        close(b']', self.out);
+        Ok(())
+    }
+
+    fn map(&mut self, values: TypeId, depth: usize) -> Result<(), Failure> {
+        self.out.push(b'{');
+        let mut left = 0;
+        while self.input.next_item(&mut left)? {
+            let key = self.input.string()?;
+            write_scalar(key, self.out);
+            self.out.push(b':');
+            self.value(values, depth).map_err(|error| Failure::Nested(error.in_field(key).into()))?;
+            self.out.push(b',');
+        }
+        close(b'}', self.out);
+        Ok(())
+    }
+
+    fn union(&mut self, union: &Union, depth: usize) -> Result<(), Failure> {
+        let branch = self.input.choice(&union.branches)?;
+        let (branch_type, start) = (self.schema.get(branch.type_id), self.out.len());
+        self.value(branch.type_id, depth).map_err(Failure::Nested)?;
+        if branch.is_ambiguous || is_misleading(union, branch_type, &self.out[start..]) {
+            let value_len = self.out.len() - start;
+            self.out.push(b'{');
+            write_scalar(branch_type.label(), self.out);
+            self.out.push(b':');
+            self.out[start..].rotate_left(value_len);
+            self.out.push(b'}');
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether the encoder could take this particular value for a wrapper or for another branch.
+fn is_misleading(union: &Union, branch: &Type, printed: &[u8]) -> bool {
+    match branch {
+        Type::Record(_, record) => matches!(record.fields.as_slice(), [only] if union.by_label.contains_key(&only.name)),
+        Type::Map(_) => {
+            let first_key = serde_json::Deserializer::from_slice(&printed[1..]).into_iter::<String>().next();
+            matches!(first_key, Some(Ok(key)) if union.by_label.contains_key(&key))
+        }
+        _ => {
+            let is_unusual = printed.starts_with(b"\"") != (branch.json_kind() == JsonKind::String);
+            is_unusual && union.branches.len() > 1 + usize::from(union.by_label.contains_key("null"))
+        }
+    }
+}
+
+/// Appends a key that needs no escaping.
+fn write_name(name: &str, out: &mut Vec<u8>) {
+    out.push(b'"');
+    out.extend_from_slice(name.as_bytes());
+    out.extend_from_slice(b"\":");
+}
+
+fn write_integer(value: i64, temporal: Option<Temporal>, out: &mut Vec<u8>) {
+    if temporal.and_then(|temporal| temporal.write(value, out)).is_none() {
+        write_scalar(value, out);
+    }
+}
+
+fn write_float(value: impl Into<f64> + serde::Serialize + Copy, out: &mut Vec<u8>) {
+    match value.into() {
+        f64::INFINITY => write_scalar("Infinity", out),
+        f64::NEG_INFINITY => write_scalar("-Infinity", out),
+        wide if wide.is_nan() => write_scalar("NaN", out),
+        _ => write_scalar(value, out),
+    }
+}
+
+fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), Failure> {
+    let hex = |byte: u8| [byte >> 4, byte & 15].map(|nibble| b"0123456789abcdef"[usize::from(nibble)]);
+    match binary {
+        // One character per byte, as in Avro's JSON encoding. The encoder could not tell Base64 from that.
+        Binary::Plain => {
+            out.push(b'"');
+            for &byte in bytes {
+                match byte {
+                    b'"' | b'\\' => out.extend([b'\\', byte]),
+                    b' '..=b'~' => out.push(byte),
+                    _ => out.extend(b"\\u00".iter().chain(&hex(byte))),
+                }
+            }
+            out.push(b'"');
+        }
+        Binary::Decimal { precision, scale } => {
+            let decimal = Decimal::from_bytes(bytes, scale as i32).ok_or_else(|| found(format_args!("{} bytes", bytes.len())))?;
+            let start = out.len();
+            decimal.write(out);
+            if decimal.precision() > precision {
+                return Err(found(excerpt(&String::from_utf8_lossy(&out[start..]))));
+            }
+        }
+        Binary::BigDecimal => big_decimal(bytes).ok_or_else(|| found("a malformed or overlong number"))?.write(out),
+        Binary::Uuid => {
+            out.push(b'"');
+            for (at, byte) in bytes.iter().enumerate() {
+                out.extend(matches!(at, 4 | 6 | 8 | 10).then_some(b'-'));
+                out.extend(hex(*byte));
+            }
+            out.push(b'"');
+        }
+        Binary::Duration => {
+            out.push(b'{');
+            for (name, part) in DURATION_PARTS.iter().zip(bytes.as_chunks().0) {
+                write_name(name, out);
+                write_scalar(u32::from_le_bytes(*part), out);
+                out.push(b',');
+            }
+            close(b'}', out);
+        }
+    }
+    Ok(())
+}
+
+/// The unread part of a payload.
+struct Input<'a>(&'a [u8]);
+
+impl<'a> Input<'a> {
+    fn take(&mut self, len: usize) -> Result<&'a [u8], Failure> {
+        self.0.split_off(..len).ok_or_else(|| found("the end of the payload"))
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], Failure> {
+        Ok(self.take(N)?.try_into().expect("N bytes were taken"))
+    }
+
+    #[inline]
+    fn long(&mut self) -> Result<i64, Failure> {
+        let (mut zigzag, mut shift) = (0, 0);
+        loop {
+            let [byte] = self.array()?;
+            if shift == 63 && byte > 1 {
+                return Err(found("a number of more than 64 bits"));
+            }
+            zigzag |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64));
+            }
+            shift += 7;
+        }
+    }
+
+    fn int(&mut self) -> Result<i32, Failure> {
+        let value = self.long()?;
+        value.try_into().map_err(|_| found(value))
+    }
+
+    fn bytes(&mut self) -> Result<&'a [u8], Failure> {
+        let len = self.long()?;
+        self.take(len.try_into().map_err(|_| found(format_args!("length {len}")))?)
+    }
+
+    fn string(&mut self) -> Result<&'a str, Failure> {
+        str::from_utf8(self.bytes()?).map_err(|_| found("invalid UTF-8"))
+    }
+
+    fn choice<'t, T>(&mut self, choices: &'t [T]) -> Result<&'t T, Failure> {
+        let index = self.long()?;
+        usize::try_from(index).ok().and_then(|index| choices.get(index)).ok_or_else(|| found(format_args!("index {index}")))
+    }
+
+    /// Returns whether an array or a map has another item. `left` counts the unread items of the current block.
+    fn next_item(&mut self, left: &mut u64) -> Result<bool, Failure> {
+        if *left == 0 {
+            let count = self.long()?;
+            if count < 0 {
+                let _block_bytes = self.long()?;
+            }
+            *left = count.unsigned_abs();
+        }
+        Ok(left.checked_sub(1).inspect(|rest| *left = *rest).is_some())
+    }
+}

@@ -1,0 +1,240 @@
+//! Avro schemas as a table of types, which the codec and the compatibility check walk.
+//!
+//! The `apache-avro` crate does not fit here. Its schema model drops the properties of primitive types, such as
+//! `avro.java.string` and `connect.name`, which a registry must keep. Its decoder builds a tree for every value.
+
+mod canonical;
+mod compatibility;
+pub(super) mod decimal;
+mod decode;
+mod encode;
+mod parse;
+mod temporal;
+
+use std::collections::HashMap;
+
+use super::error::excerpt;
+use super::json::{DEPTH_MAX, Json};
+use super::{DataError, Format, Incompatibility, ResolvedReference, Scalars, Schema, SchemaError};
+use canonical::PropertyOrder;
+use temporal::Temporal;
+
+/// The JSON members of a `duration`, in the order of its three integers.
+const DURATION_PARTS: [&str; 3] = ["months", "days", "milliseconds"];
+
+pub(super) struct AvroSchema {
+    types: Vec<Type>,
+    root: TypeId,
+    stored: String,
+    normalized: String,
+}
+
+impl AvroSchema {
+    pub fn parse(text: &str, references: &[ResolvedReference]) -> Result<AvroSchema, SchemaError> {
+        let mut parser = parse::Parser::default();
+        for reference in references {
+            Json::parse_schema(&reference.text)
+                .and_then(|json| parser.document(&json))
+                .map_err(|error| error.within(format_args!("reference '{}'", excerpt(&reference.name))))?;
+        }
+        let json = Json::parse_schema(text)?;
+        let root = parser.document(&json)?;
+        let (stored, normalized) = (canonical::text(json.clone(), PropertyOrder::AsWritten), canonical::text(json, PropertyOrder::Sorted));
+        Ok(AvroSchema { types: parser.into_types(), root, stored, normalized })
+    }
+
+    fn get(&self, id: TypeId) -> &Type {
+        &self.types[id]
+    }
+
+    /// Describes a type for a message.
+    fn describe(&self, avro_type: &Type) -> String {
+        const LISTED_MAX: usize = 20;
+        let label = excerpt(avro_type.label());
+        match avro_type {
+            Type::Int(Some(temporal)) | Type::Long(Some(temporal)) => temporal.describe(),
+            Type::Bytes(Binary::Decimal { precision, scale }) | Type::Fixed(_, _, Binary::Decimal { precision, scale }) => {
+                format!("decimal({precision},{scale})")
+            }
+            Type::Bytes(Binary::BigDecimal) => "big-decimal".to_owned(),
+            Type::Fixed(_, _, Binary::Uuid) => "uuid".to_owned(),
+            Type::Fixed(_, _, Binary::Duration) => format!("duration (an object with {})", DURATION_PARTS.join(", ")),
+            Type::Fixed(_, size, _) => format!("fixed {label} of {size} bytes"),
+            Type::Record(..) => format!("record {label}"),
+            Type::Enum(_, Enum { symbols, .. }) if symbols.len() <= LISTED_MAX => {
+                format!("enum {label} ({})", excerpt(&symbols.join(", ")))
+            }
+            Type::Enum(..) => format!("enum {label}"),
+            Type::Union(union) if (1..=LISTED_MAX).contains(&union.branches.len()) => {
+                union.branches.iter().map(|branch| self.describe(self.get(branch.type_id))).collect::<Vec<_>>().join(" or ")
+            }
+            _ => label,
+        }
+    }
+}
+
+impl Format for AvroSchema {
+    fn stored(&self) -> String {
+        self.stored.clone()
+    }
+
+    fn normalized(&self) -> String {
+        self.normalized.clone()
+    }
+
+    fn incompatibilities(&self, writer: &Schema) -> Option<Vec<Incompatibility>> {
+        Some(compatibility::check(self, writer.downcast()?))
+    }
+
+    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
+        decode::decode(self, payload, out)
+    }
+
+    fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
+        encode::encode(self, json, scalars, out)
+    }
+}
+
+/// An index into [`AvroSchema::types`].
+type TypeId = usize;
+
+enum Type {
+    Null,
+    Boolean,
+    Int(Option<Temporal>),
+    Long(Option<Temporal>),
+    Float,
+    Double,
+    Bytes(Binary),
+    String,
+    Array(TypeId),
+    Map(TypeId),
+    Union(Union),
+    Record(Name, Record),
+    Enum(Name, Enum),
+    Fixed(Name, usize, Binary),
+}
+
+impl Type {
+    /// Returns the key that selects this type as a union branch in Avro's JSON encoding.
+    fn label(&self) -> &str {
+        match self {
+            Type::Null => "null",
+            Type::Boolean => "boolean",
+            Type::Int(_) => "int",
+            Type::Long(_) => "long",
+            Type::Float => "float",
+            Type::Double => "double",
+            Type::Bytes(_) => "bytes",
+            Type::String => "string",
+            Type::Array(_) => "array",
+            Type::Map(_) => "map",
+            Type::Union(_) => "union",
+            Type::Record(name, _) | Type::Enum(name, _) | Type::Fixed(name, ..) => &name.full,
+        }
+    }
+
+    /// Returns what values normally print as. NaN, infinities and out-of-range times are the exceptions.
+    fn json_kind(&self) -> JsonKind {
+        match self {
+            Type::Null => JsonKind::Null,
+            Type::Boolean => JsonKind::Bool,
+            Type::Int(None) | Type::Long(None) | Type::Float | Type::Double => JsonKind::Number,
+            Type::Int(Some(_)) | Type::Long(Some(_)) | Type::String | Type::Enum(..) => JsonKind::String,
+            Type::Array(_) => JsonKind::Array,
+            Type::Map(_) | Type::Record(..) | Type::Union(_) => JsonKind::Object,
+            Type::Bytes(binary) | Type::Fixed(_, _, binary) => match binary {
+                Binary::Plain | Binary::Uuid => JsonKind::String,
+                Binary::Decimal { .. } | Binary::BigDecimal => JsonKind::Number,
+                Binary::Duration => JsonKind::Object,
+            },
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum JsonKind {
+    Null,
+    Bool,
+    Number,
+    String,
+    Array,
+    Object,
+}
+
+/// The logical type of `bytes` or `fixed`.
+#[derive(Clone, Copy)]
+enum Binary {
+    Plain,
+    Decimal { precision: usize, scale: usize },
+    BigDecimal,
+    Uuid,
+    Duration,
+}
+
+struct Name {
+    full: String,
+    /// As written: an alias without a dot is in the namespace of `full`.
+    aliases: Vec<String>,
+}
+
+/// Returns the namespace and the simple name of `name`, which is in `namespace` unless it has a dot.
+fn split_name<'a>(name: &'a str, namespace: &'a str) -> (&'a str, &'a str) {
+    name.rsplit_once('.').unwrap_or((namespace, name))
+}
+
+#[derive(Default)]
+struct Record {
+    fields: Vec<Field>,
+    by_name: HashMap<String, usize>,
+}
+
+struct Field {
+    name: String,
+    aliases: Vec<String>,
+    type_id: TypeId,
+    /// JSON text. It is checked only when used, because registries hold many schemas with invalid defaults.
+    default: Option<String>,
+}
+
+struct Enum {
+    symbols: Vec<String>,
+    by_name: HashMap<String, usize>,
+    has_default: bool,
+}
+
+struct Union {
+    branches: Vec<Branch>,
+    by_label: HashMap<String, usize>,
+    /// The indexes of the branches, in the order in which to try them for a value without a wrapper.
+    preference: Vec<usize>,
+}
+
+struct Branch {
+    type_id: TypeId,
+    /// Another branch prints as the same [`JsonKind`].
+    is_ambiguous: bool,
+}
+
+/// Bounds the conversion of one value. Zero-width types and defaults let a few bytes stand for any amount of output.
+struct OutputLimit {
+    start: usize,
+    bytes_max: usize,
+}
+
+impl OutputLimit {
+    fn new(input: &[u8], out: &[u8]) -> OutputLimit {
+        OutputLimit { start: out.len(), bytes_max: input.len().saturating_mul(128).clamp(4 << 20, 256 << 20) }
+    }
+
+    #[inline]
+    fn check(&self, out: &[u8], depth: usize) -> Result<(), DataError> {
+        if depth >= DEPTH_MAX {
+            return Err(DataError::new(format!("at most {DEPTH_MAX} levels of nesting"), "more"));
+        }
+        if out.len() - self.start > self.bytes_max {
+            return Err(DataError::new(format!("a value that expands to at most {} MiB", self.bytes_max >> 20), "a larger one"));
+        }
+        Ok(())
+    }
+}

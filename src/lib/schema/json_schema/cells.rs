@@ -1,0 +1,57 @@
+//! Gives the cells of a CSV row the types that a JSON Schema declares for them.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::graph::{Graph, Node, NodeId, ROOT, Target};
+use crate::schema::json::{Json, boolean_cell};
+
+/// A cell that does not fit stays a string, for the validator to report.
+pub(super) fn typed_row<'a>(graph: &Graph, row: &'a Json) -> Json<'a> {
+    let schemas = applicable(graph, vec![ROOT]);
+    let Json::Object(cells) = row else { return typed_cell(&schemas, row).unwrap_or_else(|| row.clone()) };
+    let typed = cells.iter().filter_map(|(name, cell)| {
+        let mut declared: Vec<NodeId> = schemas.iter().filter_map(|node| node.properties.get(&**name).copied()).collect();
+        if declared.is_empty() {
+            let others = schemas.iter().flat_map(|node| node.edges("patternProperties").chain(node.edges("additionalProperties")));
+            declared.extend(others.map(|edge| edge.node));
+        }
+        Some((name.clone(), typed_cell(&applicable(graph, declared), cell)?))
+    });
+    Json::Object(typed.collect())
+}
+
+/// Returns `None` for an empty cell that can be neither null nor a string.
+fn typed_cell<'a>(schemas: &[&Node], cell: &'a Json) -> Option<Json<'a>> {
+    let mut types = BTreeSet::new();
+    for node in schemas {
+        types.extend(node.list("type").iter().filter_map(Value::as_str));
+        types.extend(node.list("enum").iter().chain(node.list("const")).map(|value| jsonschema::JsonType::from(value).as_str()));
+    }
+    let typed = match cell.as_str() {
+        Some("") if types.contains("null") => Some(Json::Null),
+        _ if types.is_empty() || types.contains("string") => None,
+        Some("") => return None,
+        Some(text) => {
+            let boolean = boolean_cell(text.trim()).filter(|_| types.contains("boolean")).map(Json::Bool);
+            let parsed = Json::parse(text).ok();
+            if types.contains("integer") || types.contains("number") { parsed.or(boolean) } else { boolean.or(parsed) }
+        }
+        None => None,
+    };
+    Some(typed.unwrap_or_else(|| cell.clone()))
+}
+
+/// Returns the given subschemas and those that they apply to the same value.
+fn applicable(graph: &Graph, mut pending: Vec<NodeId>) -> Vec<&Node> {
+    let mut seen = BTreeSet::new();
+    while let Some(id) = pending.pop() {
+        if seen.insert(id) {
+            let edges =
+                graph.nodes[id].edges.iter().filter(|edge| edge.target == Target::SameValue && !matches!(edge.keyword, "not" | "if"));
+            pending.extend(edges.map(|edge| edge.node));
+        }
+    }
+    seen.into_iter().map(|id| &graph.nodes[id]).collect()
+}

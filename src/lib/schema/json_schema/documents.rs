@@ -1,0 +1,103 @@
+//! The documents of a JSON Schema. A `$ref` resolves only to these and to the built-in meta-schemas; nothing is fetched.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use jsonschema::{Draft, Retrieve, Uri, uri};
+use serde_json::Value;
+
+use crate::schema::error::excerpt;
+use crate::schema::{ResolvedReference, SchemaError};
+
+/// Confluent's registry assumes this draft if `$schema` is absent or unknown.
+const DEFAULT_DRAFT: &str = "http://json-schema.org/draft-07/schema#";
+/// Relative names can give one reference many URIs, and endlessly many if it refers to itself through a directory.
+const URIS_PER_REFERENCE_MAX: usize = 16;
+
+pub(super) struct Documents {
+    pub root: Value,
+    pub draft: Draft,
+    pub base: Uri<String>,
+    references: Arc<[(String, Value)]>,
+}
+
+impl Documents {
+    pub fn parse(text: &str, references: &[ResolvedReference]) -> Result<Documents, SchemaError> {
+        let root = document(text)?;
+        let mut anchors = HashSet::new();
+        check_anchors(&root, &mut anchors)?;
+        let mut parsed = Vec::new();
+        for ResolvedReference { name, text } in references {
+            let value = document(text).map_err(|error| error.within(format_args!("reference '{}'", excerpt(name))))?;
+            check_anchors(&value, &mut anchors)?;
+            parsed.push((without_fragment(name).to_owned(), value));
+        }
+        let draft = Draft::Draft7.detect(&root);
+        let base = uri::from_str(without_fragment(draft.id_of(&root).unwrap_or_default()))
+            .map_err(|error| SchemaError::new(format!("invalid $id: {}", excerpt(&error.to_string()))))?;
+        Ok(Documents { root, draft, base, references: parsed.into() })
+    }
+
+    pub fn retriever(&self) -> Retriever {
+        let uris = self.references.iter().map(|(name, _)| uri::resolve_against(&self.base.borrow(), name).ok()).collect();
+        Retriever { references: self.references.clone(), uris, uses: self.references.iter().map(|_| AtomicUsize::new(0)).collect() }
+    }
+}
+
+/// Finds the reference that a URI stands for.
+pub(super) struct Retriever {
+    references: Arc<[(String, Value)]>,
+    /// Each name, resolved against the root document.
+    uris: Vec<Option<Uri<String>>>,
+    uses: Vec<AtomicUsize>,
+}
+
+impl Retrieve for Retriever {
+    fn retrieve(&self, uri: &Uri<String>) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
+        let by_name = self.uris.iter().rposition(|known| known.as_ref() == Some(uri));
+        let by_id = || self.references.iter().rposition(|(_, value)| value["$id"].as_str().map(without_fragment) == Some(uri.as_str()));
+        // The name of an indirect reference is relative to a document other than the root.
+        let by_suffix = || {
+            let paths = self.references.iter().map(|(name, _)| name.trim_start_matches(['.', '/'])).enumerate();
+            let matching = paths.filter(|(_, path)| uri.as_str().strip_suffix(path).is_some_and(|rest| rest.ends_with('/')));
+            matching.max_by_key(|(_, path)| path.len()).map(|(at, _)| at)
+        };
+        let at = by_name.or_else(by_id).or_else(by_suffix).ok_or("not among the references")?;
+        if self.uses[at].fetch_add(1, Ordering::Relaxed) >= URIS_PER_REFERENCE_MAX {
+            return Err("too many different URIs lead to this reference".into());
+        }
+        Ok(self.references[at].1.clone())
+    }
+}
+
+fn without_fragment(uri: &str) -> &str {
+    uri.split_once('#').map_or(uri, |(document, _)| document)
+}
+
+fn document(text: &str) -> Result<Value, SchemaError> {
+    let mut value: Value =
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| SchemaError::new(format!("invalid JSON: {error}")))?;
+    if Draft::Unknown.detect(&value) == Draft::Unknown
+        && let Some(members) = value.as_object_mut()
+    {
+        members.insert("$schema".to_owned(), DEFAULT_DRAFT.into());
+    }
+    if let Err(error) = jsonschema::meta::validate(&value) {
+        return Err(SchemaError::new(format!("invalid JSON Schema: {}", super::validate::explain(&error, &value))));
+    }
+    Ok(value)
+}
+
+/// Rejects a dynamic anchor that overrides another. Without overrides, every `$dynamicRef` has one target, which bounds its cost.
+fn check_anchors(value: &Value, seen: &mut HashSet<String>) -> Result<(), SchemaError> {
+    let anchor = value["$dynamicAnchor"].as_str().or((value["$recursiveAnchor"] == true).then_some(""));
+    if anchor.is_some_and(|anchor| !seen.insert(anchor.to_owned())) {
+        return Err(SchemaError::new("overriding a $dynamicAnchor or $recursiveAnchor is not supported; use $ref"));
+    }
+    match value {
+        Value::Array(items) => items.iter().try_for_each(|item| check_anchors(item, seen)),
+        Value::Object(members) => members.values().try_for_each(|member| check_anchors(member, seen)),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,159 @@
+//! The subschemas of a JSON Schema as a graph in which every `$ref` is an edge.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+
+use jsonschema::{Draft, ReferencingError, Registry};
+use serde_json::Value;
+
+use super::cost::size_of_value;
+use super::documents::Documents;
+use crate::schema::SchemaError;
+use crate::schema::error::excerpt;
+
+const NODES_MAX: usize = 100_000;
+/// Subschemas can overlap through references into `enum` or `default`, so their copies are limited too.
+const COPIED_BYTES_MAX: usize = 128 << 20;
+
+/// An index into [`Graph::nodes`].
+pub(super) type NodeId = usize;
+pub(super) const ROOT: NodeId = 0;
+
+/// What a keyword applies its subschemas to.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Target {
+    SameValue,
+    Members,
+    Items,
+}
+
+/// The keywords that hold subschemas, apart from `properties` and references.
+const APPLICATORS: &[(Target, &[&str])] = &[
+    (Target::SameValue, &["allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas"]),
+    (Target::Members, &["patternProperties", "additionalProperties", "unevaluatedProperties", "propertyNames"]),
+    (Target::Items, &["items", "prefixItems", "additionalItems", "unevaluatedItems", "contains"]),
+];
+
+pub(super) struct Graph {
+    pub nodes: Vec<Node>,
+    pub has_references: bool,
+    pub has_unevaluated: bool,
+}
+
+/// A subschema. The keywords of older drafts have their 2020-12 names.
+#[derive(Default)]
+pub(super) struct Node {
+    /// A boolean schema, or an object of the keywords that hold no subschemas.
+    pub keywords: Value,
+    /// The size of `keywords`.
+    pub bytes: usize,
+    pub properties: BTreeMap<String, NodeId>,
+    pub edges: Vec<Edge>,
+}
+
+pub(super) struct Edge {
+    pub keyword: &'static str,
+    /// The pattern or property name, if the keyword holds a map of subschemas.
+    pub key: String,
+    pub target: Target,
+    pub node: NodeId,
+}
+
+impl Node {
+    pub fn edges(&self, keyword: &'static str) -> impl Iterator<Item = &Edge> {
+        self.edges.iter().filter(move |edge| edge.keyword == keyword)
+    }
+
+    /// Returns the items of a keyword's array, or its only value.
+    pub fn list(&self, keyword: &str) -> &[Value] {
+        match self.keywords.get(keyword) {
+            Some(Value::Array(items)) if keyword != "const" => items,
+            Some(value) => std::slice::from_ref(value),
+            None => &[],
+        }
+    }
+
+    fn add_keyword<'a>(&mut self, schema: &Value, keyword: &str, value: &'a Value, child: &mut dyn FnMut(&'a Value) -> NodeId) {
+        let members = value.as_object().into_iter().flatten();
+        let keyword = match keyword {
+            "properties" => return self.properties.extend(members.map(|(name, value)| (name.clone(), child(value)))),
+            "definitions" | "$defs" | "description" | "examples" => return,
+            "items" if value.is_array() => "prefixItems",
+            "items" if schema.get("prefixItems").is_some() => "additionalItems",
+            "dependencies" | "dependentRequired" => "dependentSchemas",
+            other => other,
+        };
+        let known = APPLICATORS.iter().find_map(|(target, names)| Some((*target, *names.iter().find(|name| **name == keyword)?)));
+        let Some((target, keyword)) = known else {
+            self.keywords[keyword] = value.clone();
+            return;
+        };
+        let mut link = |key: &str, value| self.edges.push(Edge { keyword, key: key.to_owned(), target, node: child(value) });
+        match (keyword, value) {
+            ("patternProperties" | "dependentSchemas", _) => members.for_each(|(key, value)| match value {
+                Value::Array(_) => self.keywords["dependentRequired"][key] = value.clone(),
+                _ => link(key, value),
+            }),
+            (_, Value::Array(items)) => items.iter().for_each(|item| link("", item)),
+            _ => link("", value),
+        }
+    }
+}
+
+impl Graph {
+    pub fn new(documents: &Documents) -> Result<Graph, SchemaError> {
+        let builder = Registry::new().retriever(documents.retriever()).draft(documents.draft);
+        let registry = builder.add(documents.base.as_str(), &documents.root).and_then(|builder| builder.prepare()).map_err(unresolved)?;
+        let root = registry.resolver(documents.base.clone()).lookup("#").map_err(unresolved)?.into_inner();
+        // Nodes are numbered as they are found, and built in the same order.
+        let mut ids = HashMap::from([(std::ptr::from_ref(root.0), ROOT)]);
+        let mut queue = VecDeque::from([(root.0, Ok(root.1), root.2)]);
+        let (mut nodes, mut copied_bytes) = (Vec::new(), 0);
+        while let Some((schema, resolver, draft)) = queue.pop_front() {
+            let resolver = resolver.map_err(unresolved)?;
+            let mut id_of = |value, resolver, draft| {
+                let next = ids.len();
+                *ids.entry(std::ptr::from_ref(value)).or_insert_with(|| {
+                    queue.push_back((value, resolver, draft));
+                    next
+                })
+            };
+            let mut node = Node { keywords: schema.as_bool().map_or(Value::Null, Value::Bool), ..Node::default() };
+            let ignores_siblings = draft <= Draft::Draft7 && schema["$ref"].is_string();
+            for (keyword, value) in schema.as_object().into_iter().flatten() {
+                if let ("$ref" | "$dynamicRef" | "$recursiveRef", Some(reference)) = (keyword.as_str(), value.as_str()) {
+                    if keyword != "$ref" && resolver.base_uri().as_str().contains("//json-schema.org/") {
+                        return Err(SchemaError::new("a $ref to the meta-schema of draft 2019-09 or 2020-12 is not supported"));
+                    }
+                    let (value, resolver, draft) = resolver.lookup(reference).map_err(unresolved)?.into_inner();
+                    let id = id_of(value, Ok(resolver), draft);
+                    node.edges.push(Edge { keyword: "$ref", key: String::new(), target: Target::SameValue, node: id });
+                } else if !ignores_siblings || keyword == "default" {
+                    node.add_keyword(schema, keyword, value, &mut |child| {
+                        let draft = draft.detect(child);
+                        id_of(child, resolver.in_subresource(draft.create_resource_ref(child)), draft)
+                    });
+                }
+            }
+            node.bytes = size_of_value(&node.keywords);
+            copied_bytes += node.bytes;
+            if ids.len() > NODES_MAX || copied_bytes > COPIED_BYTES_MAX {
+                return Err(SchemaError::new(format!("the schema exceeds {NODES_MAX} subschemas or {} MiB", COPIED_BYTES_MAX >> 20)));
+            }
+            nodes.push(node);
+        }
+        let has = |prefix| nodes.iter().flat_map(|node| &node.edges).any(|edge| edge.keyword.starts_with(prefix));
+        Ok(Graph { has_references: has("$ref"), has_unevaluated: has("unevaluated"), nodes })
+    }
+}
+
+fn unresolved(error: ReferencingError) -> SchemaError {
+    SchemaError::new(match error {
+        ReferencingError::Unretrievable { uri, .. } => {
+            format!(
+                "cannot resolve $ref '{}': add it as a reference; remote schemas are not fetched",
+                excerpt(uri.trim_start_matches("json-schema:///"))
+            )
+        }
+        other => format!("cannot resolve $ref: {}", excerpt(&other.to_string())),
+    })
+}

@@ -1,0 +1,153 @@
+//! Avro, Protobuf and JSON Schema behind one interface: parsing, canonical forms, compatibility, and conversion to and from JSON.
+//!
+//! The module does no I/O. Schemas and payloads are untrusted, so every operation bounds its depth, time and memory.
+
+mod avro;
+mod comparison;
+mod error;
+mod json;
+mod json_schema;
+mod protobuf;
+
+#[cfg(test)]
+mod tests;
+
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+
+pub use error::{DataError, Incompatibility, SchemaError};
+
+/// The language of a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum SchemaType {
+    /// Apache Avro.
+    Avro,
+    /// Protocol Buffers.
+    Protobuf,
+    /// JSON Schema.
+    Json,
+}
+
+impl SchemaType {
+    /// Returns the `schemaType` of the registry API.
+    pub fn name(self) -> &'static str {
+        match self {
+            SchemaType::Avro => "AVRO",
+            SchemaType::Protobuf => "PROTOBUF",
+            SchemaType::Json => "JSON",
+        }
+    }
+
+    /// Parses a `schemaType`, ignoring case.
+    pub fn from_name(name: &str) -> Option<SchemaType> {
+        [SchemaType::Avro, SchemaType::Protobuf, SchemaType::Json].into_iter().find(|known| known.name().eq_ignore_ascii_case(name))
+    }
+}
+
+impl fmt::Display for SchemaType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// The text of a schema that another schema refers to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedReference {
+    /// The Avro full name, the Protobuf import path, or the URI of a `$ref`.
+    pub name: String,
+    /// The referenced schema.
+    pub text: String,
+}
+
+/// A parsed schema with its references. Clones share it.
+#[derive(Clone)]
+pub struct Schema {
+    schema_type: SchemaType,
+    format: Arc<dyn Format>,
+}
+
+impl Schema {
+    /// Parses `text`. `references` holds the direct and indirect references, each after those that it depends on.
+    pub fn parse(schema_type: SchemaType, text: &str, references: &[ResolvedReference]) -> Result<Schema, SchemaError> {
+        let format: Arc<dyn Format> = match schema_type {
+            SchemaType::Avro => Arc::new(avro::AvroSchema::parse(text, references)?),
+            SchemaType::Protobuf => Arc::new(protobuf::ProtobufSchema::parse(text, references)?),
+            SchemaType::Json => Arc::new(json_schema::JsonSchema::parse(text, references)?),
+        };
+        Ok(Schema { schema_type, format })
+    }
+
+    /// Returns the language of the schema.
+    pub fn schema_type(&self) -> SchemaType {
+        self.schema_type
+    }
+
+    /// Returns the text that a registry stores and serves.
+    pub fn stored(&self) -> String {
+        self.format.stored()
+    }
+
+    /// Returns the text that a registry stores and serves with `normalize=true`.
+    pub fn normalized(&self) -> String {
+        self.format.normalized()
+    }
+
+    /// Returns a key that is equal for schemas that differ only in spelling. It covers neither the type nor the references.
+    pub fn identity(&self) -> String {
+        self.format.identity()
+    }
+
+    /// Returns why this schema cannot read data that was written with `writer`. An empty list means that it can.
+    pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
+        self.format.incompatibilities(writer).unwrap_or_else(|| {
+            let message = format!("the reader's schema is {} and the writer's is {}", self.schema_type, writer.schema_type);
+            vec![Incompatibility { kind: "SCHEMA_TYPE_CHANGED", path: "/".to_owned(), message }]
+        })
+    }
+
+    /// Appends `payload`, which has no schema id prefix, to `out` as one line of JSON. An error leaves `out` unchanged.
+    pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
+        let start = out.len();
+        self.format.decode(payload, out).inspect_err(|_| out.truncate(start))
+    }
+
+    /// Appends the payload for one JSON value to `out`. An error leaves `out` unchanged.
+    pub fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
+        let start = out.len();
+        self.format.encode(json, scalars, out).inspect_err(|_| out.truncate(start))
+    }
+
+    fn downcast<T: Format>(&self) -> Option<&T> {
+        (&*self.format as &dyn Any).downcast_ref()
+    }
+}
+
+impl fmt::Debug for Schema {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.schema_type, self.stored())
+    }
+}
+
+/// How the input of [`Schema::encode`] represents values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scalars {
+    /// Values have their JSON types.
+    Typed,
+    /// The input is a CSV row as an object of strings, and the schema gives each cell its type.
+    /// An empty cell is null if the field is nullable. A cell for a record, an array or a map holds JSON.
+    CsvCells,
+}
+
+/// The methods of [`Schema`] that each language implements.
+trait Format: Any + Send + Sync {
+    fn stored(&self) -> String;
+    fn normalized(&self) -> String;
+    fn identity(&self) -> String {
+        self.normalized()
+    }
+    /// Returns `None` if `writer` is in another language.
+    fn incompatibilities(&self, writer: &Schema) -> Option<Vec<Incompatibility>>;
+    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError>;
+    fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError>;
+}

@@ -1,0 +1,195 @@
+//! Examples for Avro: parsing, canonical forms, the JSON mapping and compatibility.
+
+use super::*;
+
+const DECIMAL: &str = "{`type`:`bytes`,`logicalType`:`decimal`,`precision`:50,`scale`:2}";
+const SMALL_DECIMAL: &str = "{`type`:`fixed`,`name`:`D`,`size`:3,`logicalType`:`decimal`,`precision`:4,`scale`:2}";
+const TIMESTAMP: &str = "{`type`:`long`,`logicalType`:`timestamp-millis`}";
+const DATE: &str = "{`type`:`int`,`logicalType`:`date`}";
+const INTS: &str = "{`type`:`array`,`items`:`int`}";
+const COLOR: &str = "{`type`:`enum`,`name`:`Color`,`symbols`:[`RED`,`BLUE`]}";
+const ORDER: &str = "{`type`:`record`,`name`:`shop.Order`,`fields`:[{`name`:`id`,`type`:`long`},{`name`:`note`,`type`:[`null`,`string`]},
+    {`name`:`items`,`default`:[],`type`:{`type`:`array`,`items`:[`null`,{`type`:`record`,`name`:`Item`,`fields`:[{`name`:`price`,`type`:`double`}]}]}}]}";
+
+fn record(name: &str, fields: &str) -> String {
+    format!("{{`type`:`record`,`name`:`{name}`,`fields`:[{fields}]}}")
+}
+
+#[test]
+fn payloads_print_as_plain_json() {
+    let rows = [
+        ("`long`", "ffffffffffffffffff01", "-9223372036854775808"),
+        ("`float`", "cdcccc3d", "0.1"),
+        ("`double`", "000000000000f0ff", "`-Infinity`"),
+        ("`bytes`", "0641ff00", "`A\\u00ff\\u0000`"),
+        (INTS, "03040204020600", "[1,2,3]"),
+        (ORDER, "0202026100", "{`id`:1,`note`:`a`,`items`:[]}"),
+        ("[`int`,`long`,`string`]", "0202", "{`long`:1}"),
+        ("[`int`,`long`,`string`]", "0400", "``"),
+        ("[`null`,`float`]", "020000c07f", "`NaN`"),
+        ("[`string`,`float`]", "020000c07f", "{`float`:`NaN`}"),
+        (DECIMAL, "02fb", "-0.05"),
+        (DECIMAL, "22ff00000000000000000000000000000000", "-3402823669209384634633746074317682114.56"),
+        ("{`type`:`bytes`,`logicalType`:`big-decimal`}", "06027b02", "12.3"),
+        ("{`type`:`bytes`,`logicalType`:`decimal`,`precision`:1,`scale`:2}", "0241", "`A`"),
+        (DATE, "da05", "`1971-01-01`"),
+        (DATE, "feffffff0f", "2147483647"),
+        (TIMESTAMP, "01", "`1969-12-31T23:59:59.999Z`"),
+        ("{`type`:`long`,`logicalType`:`local-timestamp-nanos`}", "02", "`1970-01-01T00:00:00.000000001`"),
+        ("{`type`:`long`,`logicalType`:`time-micros`}", "02", "`00:00:00.000001`"),
+        (
+            "{`type`:`fixed`,`name`:`U`,`size`:16,`logicalType`:`uuid`}",
+            "000102030405060708090a0b0c0d0e0f",
+            "`00010203-0405-0607-0809-0a0b0c0d0e0f`",
+        ),
+        (
+            "{`type`:`fixed`,`name`:`D`,`size`:12,`logicalType`:`duration`}",
+            "010000000200000003000000",
+            "{`months`:1,`days`:2,`milliseconds`:3}",
+        ),
+        (ORDER, "0200040002", "field items[1].price: expected double, found the end of the payload"),
+        (COLOR, "04", "expected enum Color (RED, BLUE), found index 2"),
+        (SMALL_DECIMAL, "002710", "expected decimal(4,2), found 100.00"),
+        ("`string`", "02ff", "expected string, found invalid UTF-8"),
+        ("`string`", "feffffffffffffffff01", "expected string, found the end of the payload"),
+        ("`long`", "ffffffffffffffffff02", "expected long, found a number of more than 64 bits"),
+        ("`int`", "800100", "expected a payload of 2 bytes, found 3 bytes"),
+    ];
+    check(&rows, |schema, hex| {
+        let payload: Vec<u8> = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex")).collect();
+        decoded(&avro(schema), &payload)
+    });
+}
+
+#[test]
+fn json_is_encoded_exactly_or_rejected() {
+    let events = format!("[{},{}]", record("A", ""), record("B", "{`name`:`b`,`type`:`int`,`default`:0}"));
+    let rows = [
+        (ORDER, " { `id` : 1e3 }\r\n", "{`id`:1000,`note`:null,`items`:[]}"),
+        (ORDER, "{`items`:[{`shop.Item`:{`price`:2}}],`note`:{`string`:`a`},`id`:1}", "{`id`:1,`note`:`a`,`items`:[{`price`:2.0}]}"),
+        (ORDER, "{`id`:1,`items`:[null,{`price`:`x`}]}", "field items[1].price: expected double, found `x`"),
+        (ORDER, "{`id`:1,`nots`:null}", "field nots: expected a field of record shop.Order, found an unknown field"),
+        (ORDER, "{`id`:1,`id`:2}", "field id: expected one value, found a duplicate key"),
+        (ORDER, "{`id`:1,`note`:2}", "field note: expected null or string, found 2"),
+        (ORDER, "{}", "field id: expected long, found no value"),
+        (ORDER, "{`id`:1} x", "expected JSON.."),
+        ("`long`", "9223372036854775808", "expected long.."),
+        ("`long`", "1e2000000000", "expected long.."),
+        ("`int`", "2147483648", "expected int.."),
+        ("`int`", "1.5", "expected int.."),
+        ("`float`", "1e39", "expected float.."),
+        ("`bytes`", "`€`", "expected bytes.."),
+        ("[`float`,`double`,`long`]", "9007199254740993", "{`long`:9007199254740993}"),
+        ("[`float`,`double`,`long`]", "0.123456789012", "{`double`:0.123456789012}"),
+        (&events, "{`b`:1}", "{`B`:{`b`:1}}"),
+        (&events, "{`b`:true}", "field b: expected int, found true"),
+        (&events, "{}", "expected a union wrapper such as {`A`: ...}, found an object that matches both A and B"),
+        (DECIMAL, "`12.5`", "12.50"),
+        (DECIMAL, "`\\u0004\\u00d2`", "12.34"),
+        (&format!("[`null`,{DECIMAL}]"), "{`bytes`:`1`}", "0.49"),
+        (DECIMAL, "`1`", "expected decimal(50,2), found `1` (a string, not a number)"),
+        (DECIMAL, "`12,50`", "expected decimal.."),
+        (DECIMAL, "1.005", "expected decimal.."),
+        (SMALL_DECIMAL, "100", "expected decimal.."),
+        (TIMESTAMP, "1714564800000", "`2024-05-01T12:00:00.000Z`"),
+        (TIMESTAMP, "`2024-05-01 14:00:00+02:00`", "`2024-05-01T12:00:00.000Z`"),
+        (TIMESTAMP, "`9999-12-31T23:59:59Z`", "`9999-12-31T23:59:59.000Z`"),
+        (TIMESTAMP, "`2024-05-01T12:00:00`", "expected timestamp-millis.."),
+        (TIMESTAMP, "`2024-05-01T12:00:00.0001Z`", "expected timestamp-millis.."),
+        (DATE, "`2024-05-01T12:00`", "expected date (such as `1970-01-31`).."),
+        (&record("R", &format!("{{`name`:`a`,`type`:{DECIMAL},`default`:`1`}}")), "{}", "{`a`:0.49}"),
+        (&record("R", "{`name`:`a`,`type`:[`double`,`int`],`default`:1}"), "{}", "{`a`:{`double`:1.0}}"),
+        (
+            &record("R", "{`name`:`a`,`type`:`int`,`default`:null}"),
+            "{}",
+            "field a: expected int, found no value, and the schema's default..",
+        ),
+    ];
+    check(&rows, |schema, json| converted(&avro(schema), json, Scalars::Typed));
+}
+
+#[test]
+fn csv_cells_take_their_types_from_the_schema() {
+    let rows = [
+        ("`long`", " 007 ", "{`a`:7}"),
+        ("`string`", "007", "{`a`:`007`}"),
+        ("`boolean`", "TRUE", "{`a`:true}"),
+        ("`string`", "", "{`a`:``}"),
+        ("[`string`,`null`]", "", "{`a`:null}"),
+        ("[`null`,`double`]", "1.5", "{`a`:1.5}"),
+        ("[`int`,`long`]", "{\\`long\\`:1}", "{`a`:{`long`:1}}"),
+        ("`int`,`default`:3", "", "{`a`:3}"),
+        (DECIMAL, "12", "{`a`:12.00}"),
+        (DATE, "2024-05-01", "{`a`:`2024-05-01`}"),
+        (TIMESTAMP, "1714564800000", "{`a`:`2024-05-01T12:00:00.000Z`}"),
+        (INTS, "[1, 2]", "{`a`:[1,2]}"),
+        (DATE, "45413", "field a: expected date.."),
+        ("`int`", "", "field a: expected int, found no value"),
+        ("`double`", "1,5", "field a: expected double, found `1,5`"),
+    ];
+    check(&rows, |field, cell| {
+        converted(&avro(record("R", &format!("{{`name`:`a`,`type`:{field}}}"))), &format!("{{`a`:`{cell}`}}"), Scalars::CsvCells)
+    });
+}
+
+#[test]
+fn spelling_does_not_change_the_identity() {
+    let stored = "{`type`:`record`,`name`:`R`,`namespace`:`n`,`doc`:`d`,`fields`:[{`name`:`a`,`type`:[`string`,`R`],`default`:`x`},\
+        {`name`:`b`,`type`:{`type`:`fixed`,`name`:`F`,`size`:1}},{`name`:`c`,`type`:{`type`:`int`,`z`:1,`y`:2}}]}";
+    let respelled = "\u{feff}{`fields`: [{`default`:`x`, `type`:[{`type`:`string`}, `n.R`], `name`:`a`, `order`:`ascending`},
+        {`name`:`b`,`type`:{`size`:1,`type`:`fixed`,`name`:`F`,`namespace`:`n`}}, {`name`:`c`,`type`:{`z`:1,`y`:2,`type`:`int`}}],
+        `name`:`n.R`, `namespace`:`ignored`, `aliases`:[], `doc`:`\\u0064`, `type`:`record`}";
+    let sorted = stored.replace("`z`:1,`y`:2", "`y`:2,`z`:1");
+    assert_eq!(avro(respelled).stored(), quoted(stored));
+    assert_eq!(avro(respelled).normalized(), quoted(&sorted));
+    assert_eq!(avro(respelled).identity(), avro(sorted).identity());
+    for (old, new) in [("`d`", "`e`"), ("`x`", "`y`"), ("`z`:1", "`z`:2"), ("`F`", "`F`,`namespace`:``")] {
+        assert_ne!(avro(stored.replace(old, new)).identity(), avro(stored).identity(), "{new}");
+    }
+}
+
+#[test]
+fn names_resolve_to_references_and_invalid_schemas_are_explained() {
+    let rows = [
+        ("[`null`, `shop.Item`]", ORDER, "[`null`,`shop.Item`]"),
+        (COLOR, COLOR, COLOR),
+        ("`int`", "{", "reference 'other': invalid JSON.."),
+        (&record("R", "{`name`:`a`,`type`:`Item`}"), ORDER, "field 'a': unknown type 'Item'.."),
+        (&record("R", "{`name`:`a`}"), ORDER, "field 'a': `type` is missing"),
+        (&record("R", "{`name`:`a`,`type`:`int`},{`name`:`a`,`type`:`int`}"), ORDER, "duplicate field 'a'"),
+        (&record("a-b", ""), ORDER, "invalid name 'a-b'.."),
+        (&format!("[{COLOR},{COLOR}]"), ORDER, "type 'Color' is already defined.."),
+        (&format!("[`int`,{DATE}]"), ORDER, "duplicate union branch 'int'"),
+        ("[[]]", ORDER, "a union cannot contain another union"),
+        ("{`type`:`fixed`,`name`:`F`,`size`:-1}", ORDER, "`size` must be a non-negative integer, found -1"),
+    ];
+    check(&rows, |text, other| {
+        parse(SchemaType::Avro, text, &[("other", other)]).map_or_else(|error| error, |schema| schema.stored()).replace('"', "`")
+    });
+}
+
+#[test]
+fn compatibility_follows_schema_resolution() {
+    let one_field = record("R", "{`name`:`a`,`type`:`int`}");
+    let rows = [
+        ("`double`", "[`int`,`float`]", ""),
+        ("`int`", "`long`", "TYPE_MISMATCH /"),
+        ("[`null`,`int`]", "[`int`,`string`]", "MISSING_UNION_BRANCH /1"),
+        (&one_field, &record("other.R", ""), "READER_FIELD_MISSING_DEFAULT_VALUE /fields/0"),
+        (&record("R", "{`name`:`b`,`type`:`int`,`default`:0}"), &one_field, ""),
+        (&record("R", "{`name`:`b`,`type`:`string`,`aliases`:[`a`]}"), &one_field, "TYPE_MISMATCH /fields/0/type"),
+        (&record("S", ""), &one_field, "NAME_MISMATCH /name"),
+        ("{`type`:`enum`,`name`:`E`,`aliases`:[`Color`],`symbols`:[`RED`]}", COLOR, "MISSING_ENUM_SYMBOLS /symbols"),
+        ("{`type`:`enum`,`name`:`Color`,`symbols`:[`RED`],`default`:`RED`}", COLOR, ""),
+        ("{`type`:`fixed`,`name`:`D`,`size`:4}", SMALL_DECIMAL, "FIXED_SIZE_MISMATCH /size"),
+    ];
+    check(&rows, |reader, writer| verdict(&avro(reader), &avro(writer)));
+}
+
+#[test]
+fn a_verdict_that_assumed_a_failed_pair_is_not_reused() {
+    let inner = format!("{{`name`:`inner`,`type`:{}}}", record("Inner", "{`name`:`outer`,`type`:[`null`,`Outer`]}"));
+    let root = |first: String| avro(record("Root", &format!("{{`name`:`a`,`type`:{first}}},{{`name`:`b`,`type`:`Inner`}}")));
+    let reader = root(format!("[{},{}]", record("Outer", &format!("{inner},{{`name`:`new`,`type`:`int`}}")), record("lenient.Outer", "")));
+    assert_contains(&verdict(&reader, &root(record("Outer", &inner))), "MISSING_UNION_BRANCH /fields/1/");
+}
