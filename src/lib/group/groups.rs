@@ -103,6 +103,9 @@ impl Groups {
         let (groups, mut turn) = self.split(now, out);
         for group in groups.values_mut() {
             group.consumers_replayed(&mut turn);
+            // The log does not record which topics existed at the assignment.
+            group.watch_topics(|_| true);
+            group.unwatch_assigned_topics();
             for member in group.members.ids(|_| true) {
                 group.expect_heartbeat(&mut turn, &member);
             }
@@ -215,6 +218,14 @@ impl Groups {
     /// Whether it has to be told of the cluster: nobody else cares for topics but groups to which the coordinator assigns.
     pub fn follows_cluster(&self) -> bool {
         self.follows_cluster
+    }
+
+    /// Whether the outcome of `event` depends on an up-to-date [`Event::Cluster`].
+    pub(crate) fn needs_cluster(&self, event: &Event) -> bool {
+        let awaits_topic = |whom: &Whom| self.groups.get(&whom.group).is_some_and(|group| !group.missing_topics.is_empty());
+        self.follows_cluster
+            || matches!(event, Event::Beat(..) | Event::Join(..))
+            || matches!(event, Event::Heartbeat(_, whom) if awaits_topic(whom))
     }
 
     /// All groups, by name.

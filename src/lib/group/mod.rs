@@ -25,6 +25,7 @@ mod state;
 
 mod join;
 mod leave;
+mod missing_topics;
 mod rebalance;
 mod sync;
 

@@ -98,6 +98,7 @@ impl Group {
         self.phase = Phase::Completing;
         self.state_since = Some(turn.now.wall);
         self.subscribed = self.subscriptions();
+        self.watch_topics(|topic| turn.cluster.topic(topic).is_none());
         self.unsynced = self.members.ids(|_| true).into_iter().collect();
         for id in self.members.ids(|_| true) {
             if let Some(ticket) = self.members.take_join(&id) {

@@ -67,6 +67,8 @@ pub(super) struct Group {
     /// While a record is under way for static members that came back: those that came since.
     pub(super) returns: Option<Vec<Return>>,
     pub(super) subscribed: Subscribed,
+    /// Subscribed topics that did not exist when this generation started, and that nobody is assigned.
+    pub(super) missing_topics: BTreeSet<String>,
     pub(super) state_since: Option<WallMs>,
     pub(super) join_timer: Option<Tick>,
     pub(super) sync_timer: Option<Tick>,
@@ -97,6 +99,7 @@ impl Group {
             unsynced: BTreeSet::new(),
             returns: None,
             subscribed: Subscribed::default(),
+            missing_topics: BTreeSet::new(),
             state_since: None,
             join_timer: None,
             sync_timer: None,
@@ -222,6 +225,7 @@ impl Group {
             return self.heartbeat_consumers(turn, whom);
         }
         let member = self.check_current(whom)?;
+        self.rebalance_if_topic_appeared(turn);
         match self.phase {
             Phase::Dead => Err(GroupError::Dead),
             Phase::Empty => Err(GroupError::UnknownMember),

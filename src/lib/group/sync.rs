@@ -80,6 +80,7 @@ impl Group {
         for member in self.members.iter_mut() {
             member.assignment = assignments.get(&member.id).cloned().unwrap_or_default();
         }
+        self.unwatch_assigned_topics();
         for id in self.members.ids(|member| member.syncing.is_some()) {
             let ticket = self.members.get_mut(&id).and_then(|member| member.syncing.take()).expect("filtered by it");
             let synced = self.synced(&id);

@@ -192,7 +192,7 @@ impl Coordinator<GroupService> {
         let (asker, within) = asker.unzip();
         let within = within.unwrap_or(Within::Nothing);
         let (mut events, mut effects, mut answer) = (VecDeque::from([event]), Vec::new(), None);
-        if state.core.groups.follows_cluster() || matches!(events.front(), Some(Event::Beat(..))) {
+        if events.front().is_some_and(|event| state.core.groups.needs_cluster(event)) {
             let cluster = service.groups.view.of(service);
             if !Arc::ptr_eq(&cluster, &state.core.cluster) {
                 state.core.cluster = cluster.clone();
