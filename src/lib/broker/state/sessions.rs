@@ -201,7 +201,9 @@ impl FetchSessions {
         if session.epoch != request.session_epoch {
             return Err(SessionError::WrongEpoch { id, epoch: request.session_epoch, expected: session.epoch });
         }
-        if session.by_id != by_id {
+        if session.places.is_empty() {
+            session.by_id = by_id;
+        } else if session.by_id != by_id {
             return Err(SessionError::TopicForm { id });
         }
         let added = FetchSessions::wanted(request, by_id);
@@ -297,7 +299,7 @@ impl FetchSessions {
         asked: Vec<(TopicRef, RequestPartition)>,
         answers: &[(TopicRef, ResponsePartition)],
     ) -> i32 {
-        if asked.is_empty()
+        if (by_replica && asked.is_empty())
             || !is_sound(&asked)
             || FETCH_SESSION_PARTITIONS_MAX < asked.len()
             || !self.free_slot(now, (by_replica, asked.len()))

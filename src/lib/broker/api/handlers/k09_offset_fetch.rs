@@ -16,7 +16,7 @@ use crate::wire::api::k09_offset_fetch::{
 use crate::wire::error::ErrorCode;
 
 use super::groups::whom;
-use super::once;
+use super::{merged, once};
 
 /// From here on a request may name several groups.
 const GROUPS_FROM: i16 = 8;
@@ -69,7 +69,11 @@ async fn answer(cx: &Context, table: &Table, version: i16, stable: bool, asked: 
         groups.may_fetch(&whom)?;
         let mut topics: Vec<ResponseGroupTopic> = match asked.topics {
             Some(topics) => {
-                let topics = once(topics, |topic| (topic.name.clone(), topic.topic_id));
+                let topics = merged(
+                    topics,
+                    |topic| (topic.name.clone(), topic.topic_id),
+                    |first, repeat| first.partition_indexes.extend(repeat.partition_indexes),
+                );
                 topics.map(|topic| answer_topic(groups, &group_id, table, version, topic, &may_see)).collect()
             }
             None => {

@@ -20,6 +20,8 @@ use crate::wire::api::k21_delete_records::{
 };
 use crate::wire::error::ErrorCode;
 
+use super::merged;
+
 /// The offset that stands for everything that is committed.
 const HIGH_WATERMARK: i64 = -1;
 
@@ -28,11 +30,12 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteRecordsRequest) 
     let table = cx.node.partitions.table();
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut begun = Vec::new();
-    for topic in request.topics {
+    for topic in merged(request.topics, |topic| topic.name.clone(), |first, repeat| first.partitions.extend(repeat.partitions)) {
         let may = cx.may(AclOperation::Delete, On::Topic(&topic.name));
         let known = may.and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
-        let partitions = topic.partitions.iter().map(|asked| {
-            let deleted = known.and_then(|topic| delete(cx, topic, asked));
+        // As in Kafka, only the last offset for a partition applies.
+        let partitions = merged(topic.partitions, |asked| asked.partition_index, |first, repeat| *first = repeat).map(|asked| {
+            let deleted = known.and_then(|topic| delete(cx, topic, &asked));
             (asked.partition_index, deleted)
         });
         begun.push((topic.name, partitions.collect::<Vec<_>>()));

@@ -9,7 +9,7 @@ use crate::wire::api::k34_alter_replica_log_dirs::{
 };
 use crate::wire::error::ErrorCode;
 
-use super::{log_dir, once};
+use super::{log_dir, merged, once};
 
 /// What is to move to the one folder is there already; there is no other to move it to.
 pub async fn handle(cx: &Context, _version: i16, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
@@ -19,7 +19,7 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterReplicaLogDirsReq
     let mut response = AlterReplicaLogDirsResponse::default();
     for dir in request.dirs {
         let found = may.and(if dir.path == here { Ok(()) } else { Err(ErrorCode::LogDirNotFound) });
-        for topic in once(dir.topics, |topic| topic.name.clone()) {
+        for topic in merged(dir.topics, |topic| topic.name.clone(), |first, repeat| first.partitions.extend(repeat.partitions)) {
             let partitions = once(topic.partitions, |index| *index).map(|index| {
                 let outcome = found.and_then(|()| is_here(cx, &table, &topic.name, index));
                 ResponsePartition { partition_index: index, error_code: outcome.err().unwrap_or(ErrorCode::None).code() }

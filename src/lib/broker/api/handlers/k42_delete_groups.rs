@@ -7,11 +7,12 @@ use crate::broker::to_wire;
 use crate::wire::api::k42_delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse, ResponseResult};
 
 use super::groups::{code_of, delete};
+use super::once;
 
 /// Deletes each group.
 pub async fn handle(cx: &Context, _version: i16, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
-    for group_id in request.groups_names {
+    for group_id in once(request.groups_names, String::clone) {
         let error_code = match cx.may(AclOperation::Delete, On::Group(&group_id)) {
             Err(code) => code.code(),
             Ok(()) => match delete(cx, &group_id).await {

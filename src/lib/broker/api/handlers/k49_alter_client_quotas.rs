@@ -1,5 +1,7 @@
 //! Key 49, AlterClientQuotas (KIP-546).
 
+use std::collections::BTreeSet;
+
 use crate::access::{AclOperation, Quota, QuotaEntity, QuotaError, QuotaKey};
 use crate::broker::api::authorization::On;
 use crate::broker::api::context::Context;
@@ -10,12 +12,14 @@ use crate::wire::api::k49_alter_client_quotas::{
 };
 use crate::wire::error::ErrorCode;
 
-use super::NOT_AUTHORIZED;
+use super::{NOT_AUTHORIZED, merged};
 
 /// Changes the quotas of each entity, all that were asked for it or none.
 pub async fn handle(cx: &Context, _version: i16, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
     let denied = cx.may(AclOperation::AlterConfigs, On::Cluster).err();
-    let read: Vec<Result<QuotaChange, QuotaError>> = request.entries.iter().map(change).collect();
+    let checked = request.entries.into_iter().map(|entry| (checked_change(&entry), entry)).collect();
+    let distinct = merged(checked, |(_, entry)| entity_of(entry), |(change, _), _| *change = Err("Duplicate quota entity.".to_owned()));
+    let (read, entries): (Vec<_>, Vec<_>) = distinct.unzip();
     let changes = read.iter().filter_map(|change| change.as_ref().ok()).cloned().collect();
     let failed = match denied {
         Some(code) => Some((code, NOT_AUTHORIZED.to_owned())),
@@ -24,9 +28,9 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterClientQuotasReque
             altered.err().map(|error| (to_wire::control(&error), error.to_string()))
         }
     };
-    let entries = request.entries.into_iter().zip(read).map(|(entry, change)| {
+    let entries = entries.into_iter().zip(read).map(|(entry, change)| {
         let failure = match change {
-            Err(error) if denied.is_none() => Some((ErrorCode::InvalidRequest, error.to_string())),
+            Err(error) if denied.is_none() => Some((ErrorCode::InvalidRequest, error)),
             Ok(_) | Err(_) => failed.clone(),
         };
         let entity = entry.entity.into_iter();
@@ -37,6 +41,20 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterClientQuotasReque
         }
     });
     AlterClientQuotasResponse { entries: entries.collect(), ..AlterClientQuotasResponse::default() }
+}
+
+fn entity_of(entry: &RequestEntry) -> Vec<(String, Option<String>)> {
+    let mut parts: Vec<_> = entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect();
+    parts.sort();
+    parts
+}
+
+fn checked_change(entry: &RequestEntry) -> Result<QuotaChange, String> {
+    let mut keys = BTreeSet::new();
+    if !entry.ops.iter().all(|op| keys.insert(&op.key)) {
+        return Err("Duplicate quota key.".to_owned());
+    }
+    change(entry).map_err(|error| error.to_string())
 }
 
 fn change(entry: &RequestEntry) -> Result<QuotaChange, QuotaError> {

@@ -13,13 +13,15 @@ use crate::wire::api::k61_describe_producers::{
 };
 use crate::wire::error::ErrorCode;
 
-use super::once;
+use super::{merged, once};
 
 /// Answers each partition with the producers that it remembers.
 pub async fn handle(cx: &Context, _version: i16, request: DescribeProducersRequest) -> DescribeProducersResponse {
     let table = cx.node.partitions.table();
     let mut response = DescribeProducersResponse::default();
-    for topic in once(request.topics, |topic| topic.name.clone()) {
+    for topic in
+        merged(request.topics, |topic| topic.name.clone(), |first, repeat| first.partition_indexes.extend(repeat.partition_indexes))
+    {
         let may = cx.may(AclOperation::Read, On::Topic(&topic.name));
         let known = may.and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
         let partitions = once(topic.partition_indexes, |index| *index).map(|index| {

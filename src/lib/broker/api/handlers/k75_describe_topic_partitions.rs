@@ -13,13 +13,22 @@ use crate::wire::api::k75_describe_topic_partitions::{
 };
 use crate::wire::error::ErrorCode;
 
-use super::{NOT_ASKED, offline};
+use super::{NOT_ASKED, offline, once};
 
 /// A topic, or why there is none for the client.
 type Wanted<'a> = Result<&'a Arc<Topic>, (&'a str, ErrorCode)>;
 
 /// Answers with topics by name, from the cursor on, until the limit of partitions is reached.
 pub async fn handle(cx: &Context, _version: i16, request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+    if request.cursor.as_ref().is_some_and(|cursor| !is_valid(cursor, &request)) {
+        let error_code = ErrorCode::InvalidRequest.code();
+        let topics = once(request.topics, |topic| topic.name.clone()).map(|topic| ResponseTopic {
+            error_code,
+            name: Some(topic.name),
+            ..ResponseTopic::default()
+        });
+        return DescribeTopicPartitionsResponse { topics: topics.collect(), ..DescribeTopicPartitionsResponse::default() };
+    }
     let image = cx.node.image();
     let limit_max = cx.node.settings().request_partitions_max;
     let mut left = usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, limit_max.max(1));
@@ -62,6 +71,10 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeTopicPartition
         }
     }
     response
+}
+
+fn is_valid(cursor: &RequestCursor, request: &DescribeTopicPartitionsRequest) -> bool {
+    0 <= cursor.partition_index && (request.topics.is_empty() || request.topics.iter().any(|topic| topic.name == cursor.topic_name))
 }
 
 fn first_partition(topic: &Topic, cursor: Option<&RequestCursor>) -> usize {

@@ -62,7 +62,7 @@ mod groups;
 
 pub use configs::config_resource;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::access::AclOperation;
 use crate::controller::{Broker, ClusterImage};
@@ -92,6 +92,19 @@ fn cluster_operations(cx: &Context, asked: bool) -> i32 {
 fn once<T, K: Ord>(asked: Vec<T>, named: impl Fn(&T) -> K) -> impl Iterator<Item = T> {
     let mut seen = BTreeSet::new();
     asked.into_iter().filter(move |one| seen.insert(named(one)))
+}
+
+/// Like [`once`], for entries that have contents, such as a topic's partitions: `merge` adds each repeat to the first entry of its name.
+fn merged<T, K: Ord>(entries: Vec<T>, name_of: impl Fn(&T) -> K, merge: impl Fn(&mut T, T)) -> std::vec::IntoIter<T> {
+    let (mut positions, mut distinct) = (BTreeMap::new(), Vec::new());
+    for entry in entries {
+        let position = *positions.entry(name_of(&entry)).or_insert(distinct.len());
+        match distinct.get_mut(position) {
+            Some(first) => merge(first, entry),
+            None => distinct.push(entry),
+        }
+    }
+    distinct.into_iter()
 }
 
 /// The data folder as clients name it.
