@@ -2,6 +2,7 @@
 //! Must never know who reads a key, or where settings are kept.
 
 pub mod text;
+pub(crate) mod unimplemented;
 pub mod yaml;
 
 mod broker;
@@ -12,6 +13,7 @@ mod value;
 
 use std::collections::BTreeMap;
 
+use crate::types::limits::TEXT_BYTES_MAX;
 use crate::types::shown_key;
 pub use broker::{BrokerConfig, GroupConsumerConfig};
 pub use keys::{KEYS, Key, Scope, Synonym, key, keys};
@@ -90,6 +92,11 @@ fn type_advice(kind: Kind) -> String {
 }
 
 impl Key {
+    /// Whether klog accepts the key only for compatibility, so that setting it has no effect.
+    pub fn is_ignored(&self) -> bool {
+        self.doc.contains(". Ignored.")
+    }
+
     /// Reads and checks a value.
     pub fn check(&self, text: &str) -> Result<Value, ConfigError> {
         let Some(value) = self.kind.parse(text) else {
@@ -100,6 +107,11 @@ impl Key {
             Err(allowed) => Err(ConfigError::NotAllowed { name: self.name, value: text.to_owned(), allowed }),
         }
     }
+}
+
+/// Like [`key`], but also finds the configs of Kafka that klog does not implement.
+pub(crate) fn accepted_key(scope: Scope, name: &str) -> Option<&'static Key> {
+    key(scope, name).or_else(|| unimplemented::keys().find(|key| key.scope == scope && key.name == name))
 }
 
 /// Finds a key and checks a value for it.
@@ -122,15 +134,21 @@ pub fn items_of<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &
 pub const JAAS: &str = "sasl.jaas.config";
 
 /// The listener's name and the key in `listener.name.NAME.KEY`, where that key may be set for one listener (KIP-103): those of TLS,
-/// `sasl.enabled.mechanisms` and `MECHANISM.sasl.jaas.config`. Such a setting is given at a node's start alone.
+/// OAUTHBEARER, `sasl.enabled.mechanisms` and `MECHANISM.sasl.jaas.config`. Such a setting is given at a node's start alone.
 pub fn of_listener(name: &str) -> Option<(&str, &str)> {
     let (listener, plain) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    (plain.starts_with("ssl.") || plain == "sasl.enabled.mechanisms" || plain.ends_with(JAAS)).then_some((listener, plain))
+    let of_oauth = ["sasl.oauthbearer.", "sasl.login.", "sasl.server.callback."];
+    let is_of_oauth = of_oauth.iter().any(|prefix| without_mechanism(plain).starts_with(prefix));
+    (plain.starts_with("ssl.") || is_of_oauth || plain == "sasl.enabled.mechanisms" || plain.ends_with(JAAS)).then_some((listener, plain))
+}
+
+fn without_mechanism(name: &str) -> &str {
+    if name.ends_with(JAAS) { JAAS } else { name.strip_prefix("oauthbearer.").unwrap_or(name) }
 }
 
 /// The key that a setting of a node's start is of, be it for the node or for one of its listeners.
 pub fn start_key(name: &str) -> Option<&'static Key> {
-    key(Scope::Broker, of_listener(name).map_or(name, |(_, plain)| if plain.ends_with(JAAS) { JAAS } else { plain }))
+    accepted_key(Scope::Broker, of_listener(name).map_or(name, |(_, plain)| without_mechanism(plain)))
 }
 
 /// Whether a setting of a node or a topic is known to take a text, and no number or truth.
@@ -141,7 +159,14 @@ pub fn is_text(name: &str) -> bool {
 
 /// Checks a setting of a node's start.
 pub fn check_start(name: &str, text: &str) -> Result<(), ConfigError> {
-    start_key(name).ok_or_else(|| ConfigError::Unknown { scope: Scope::Broker, name: name.to_owned() })?.check(text).map(drop)
+    let key = start_key(name).ok_or_else(|| ConfigError::Unknown { scope: Scope::Broker, name: name.to_owned() })?;
+    // Responses carry the cluster ID as a string with a 16-bit length.
+    if TEXT_BYTES_MAX < text.len() && key.name == "cluster.id" {
+        let allowed = format!("Value must have at most {TEXT_BYTES_MAX} bytes");
+        return Err(ConfigError::NotAllowed { name: key.name, value: format!("{text:.20}…"), allowed });
+    }
+    unimplemented::check_plugin(key.name, text)?;
+    key.check(text).map(drop)
 }
 
 /// Reads `key=value` for a node, as `--set` gives it, and adds it to the settings.

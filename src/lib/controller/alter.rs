@@ -159,14 +159,16 @@ fn all(resource: &Resource, pairs: &[(String, Option<String>)]) -> Result<Settin
     for (name, value) in pairs {
         let value = value.as_ref().ok_or_else(|| Refusal::NullValue { name: name.clone() })?;
         check_value(resource, name, value)?;
-        settings.insert(name.clone(), value.clone());
+        if settings.insert(name.clone(), value.clone()).is_some() {
+            return Err(Refusal::Twice { what: format!("Config key '{name}'") });
+        }
     }
     Ok(settings)
 }
 
 fn known(resource: &Resource, name: &str) -> Result<&'static Key, Refusal> {
     let scope = scope(resource);
-    Ok(config::key(scope, name).ok_or_else(|| ConfigError::Unknown { scope, name: name.to_owned() })?)
+    Ok(config::accepted_key(scope, name).ok_or_else(|| ConfigError::Unknown { scope, name: name.to_owned() })?)
 }
 
 fn check_value(resource: &Resource, name: &str, value: &str) -> Result<(), Refusal> {

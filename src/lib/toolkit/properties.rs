@@ -62,6 +62,12 @@ fn parse(text: &str) -> Vec<Property> {
     entries
 }
 
+/// Resolves the line continuations and escapes of one value. Other line breaks are kept.
+pub fn parse_value(text: &str) -> String {
+    let joined: String = text.split("\\\n").map(|line| line.trim_start_matches(BLANKS)).collect();
+    unescaped(&joined).trim_ascii().to_owned()
+}
+
 /// Splits a line at `=`, `:` or whitespace.
 fn split(line: &str) -> (&str, &str) {
     let (key, rest) = line.split_at(line.find(|sign| BLANKS.contains(&sign) || ['=', ':'].contains(&sign)).unwrap_or(line.len()));

@@ -1,6 +1,6 @@
 //! The flags of `klog serve`.
 
-use super::{Live, Verb, many, one};
+use super::{Live, Verb, many, one, switch};
 use crate::cmd;
 
 pub const VERB: Verb = Verb {
@@ -17,6 +17,7 @@ pub const VERB: Verb = Verb {
     examples: &[
         ("klog serve", "Run a broker for local clients"),
         ("klog serve --node-id 4 --internal-listen k4:9093 --peers 1@k1:9093,2@k2:9093,3@k3:9093", "Join a cluster that has three voters"),
+        ("klog serve --env", "Replace a Kafka container, keeping its environment"),
         ("klog serve --http 127.0.0.1:9308", "Expose Prometheus metrics"),
         ("klog serve --log-level debug", "Log each request with its client ID, error and latency"),
         (
@@ -39,7 +40,14 @@ pub const VERB: Verb = Verb {
         )
         .short('c')
         .live(Live::Files),
-        many("set", "KEY=VALUE", "Set a Kafka broker config (repeatable)\nOverrides the config file."),
+        switch(
+            "env",
+            "Read configs from KAFKA_* variables\n\
+             Follows the conventions of the apache/kafka, Confluent and Bitnami images: KAFKA_NUM_PARTITIONS or KAFKA_CFG_NUM_PARTITIONS \
+             sets num.partitions. Variables override the config file, and flags override both. Unless listeners are configured, the \
+             broker listens on all interfaces.",
+        ),
+        many("set", "KEY=VALUE", "Set a Kafka broker config (repeatable)\nOverrides the config file and --env."),
         one("node-id", "N", "Node ID [default: 1]"),
         one(
             "listen",

@@ -119,7 +119,11 @@ fn alter(matches: &ArgMatches, talk: Talk, changes: &[AlterConfig]) -> anyhow::R
     };
     let before = settings(&session, broker);
     session.wait(session.client.admin().alter_configs(&resource, changes, dry))?;
-    tell_remarks(before.values().next().map_or(&[], Vec::as_slice), talk, set_by(changes));
+    // klog describes a config that it does not implement only once it is set.
+    let is_new = |(name, _): (&str, &str)| before.values().next().is_some_and(|entries| entries.iter().all(|entry| entry.name != name));
+    let after = set_by(changes).any(is_new).then(|| settings(&session, broker));
+    let described = after.as_ref().unwrap_or(&before).values().max_by_key(|entries| entries.len());
+    tell_remarks(described.map_or(&[], Vec::as_slice), talk, set_by(changes));
     let mut report = Report::new(talk, "configs", &["broker", "setting", "value", "result"]);
     for change in changes {
         let entries = || before.values().flatten().filter(|entry| entry.name == change.name);

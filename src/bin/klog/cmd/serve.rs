@@ -1,12 +1,18 @@
 //! `klog serve`: one node in this process, until SIGTERM, ^C or the end of its terminal.
 
+mod addresses;
+mod environment;
+mod foreign_keys;
+mod ignored;
+mod image_security;
+mod jaas_file;
 mod kafka_keys;
 mod logging;
 mod settings_file;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -24,6 +30,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::runtime::Builder;
 
+use self::environment::Environment;
+use self::ignored::Ignored;
 use self::logging::Log;
 use super::user::new_password;
 use crate::exit::Failure;
@@ -34,7 +42,7 @@ const OWN_THREADS_MIN: usize = 5;
 
 /// Runs the node.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
-    let config = config_of(matches)?;
+    let (config, warnings) = config_of(matches, &Environment::new(std::env::vars_os()))?;
     let filter = logging::filter_of(matches, talk)?;
     allow_descriptors();
     // A file that reaches `ulimit -f` is then refused like one on a full disk.
@@ -45,7 +53,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     crate::process::threads::check(workers_count + OWN_THREADS_MIN)?;
     let is_json = matches.get_one::<String>("log-format").is_some_and(|format| format == "json");
     let log = Log::install(filter, is_json)?;
-    if let Some(warning) = misleading(&config) {
+    for warning in warnings.into_iter().chain(misleading(&config)) {
         tracing::warn!(target: "klog::broker", "{warning}");
     }
     let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("cannot start the runtime")?;
@@ -102,14 +110,24 @@ async fn serve(config: ServerConfig, talk: Talk, log: &Log) -> anyhow::Result<()
     stopped.map_err(|error| anyhow::anyhow!("the node stopped without flushing all data: {error}"))
 }
 
-fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
+/// Merges the file, the environment and the flags, in rising precedence. Also returns the warnings to log.
+fn config_of(matches: &ArgMatches, environment: &Environment) -> anyhow::Result<(ServerConfig, Vec<String>)> {
     if let Some(path) = crate::session::client_file::typed(matches) {
         return Err(Failure::usage("-F is for client properties").hint(format!("use '-c {path}' to load a broker config file")).into());
     }
     let mut config = ServerConfig::default();
     let mut given = Joining::default();
-    if let Some(file) = matches.get_one::<String>("config") {
-        settings_file::read(Path::new(file), &mut |name, value| take(&mut config, &mut given, name, value))?;
+    let mut ignored = Ignored::default();
+    let container = matches.get_flag("env").then_some(environment);
+    if let Some(data) = container.and_then(Environment::default_data) {
+        config.data = data;
+    }
+    if let Some(file) = matches.get_one::<String>("config").map(PathBuf::from).or_else(|| container?.mounted_config()) {
+        settings_file::read(&file, &mut ignored.foreign, &mut |name, value| take(&mut config, &mut given, name, value))?;
+    }
+    if let Some(environment) = container {
+        let variables = environment.configs(&config.settings)?;
+        settings_file::take_variables(variables, &mut ignored.foreign, &mut |name, value| take(&mut config, &mut given, name, value))?;
     }
     for setting in matches.get_many::<String>("set").into_iter().flatten() {
         take_key(&mut config, &mut given, setting).map_err(Failure::usage)?;
@@ -120,15 +138,28 @@ fn config_of(matches: &ArgMatches) -> anyhow::Result<ServerConfig> {
         }
     }
     given.secret = std::env::var(SECRET).ok().filter(|secret| !secret.is_empty()).or(given.secret);
+    if container.is_some() {
+        addresses::derive_listeners(&mut config)?;
+    }
     take_listeners(&mut config, &mut given)?;
+    addresses::apply_legacy(&mut config, &mut given, container.is_some(), &mut ignored)?;
+    if container.is_some() {
+        addresses::apply_container_defaults(&mut config, &mut given, &ignored);
+    }
     joined(&mut config, given)?;
+    if let Some(environment) = container {
+        ignored.names.extend(image_security::apply(environment, &mut config)?);
+        ignored.take_redundant_jaas(&mut config);
+    }
     config.check_listeners().map_err(|error| Failure::usage(error.to_string()))?;
+    let mut warnings = ignored.into_warnings(&config)?;
+    warnings.extend(environment.unread_warning().filter(|_| container.is_none()));
     config.fit_to_memory();
     if let Some(name) = matches.get_one::<String>("first-user") {
         let password = Password::new(new_password(name, None)?);
         config.first_user = Some(FirstUser { name: name.clone(), password });
     }
-    Ok(config)
+    Ok((config, warnings))
 }
 
 /// The long flags that may also stand in the file.
@@ -214,7 +245,7 @@ fn joined(config: &mut ServerConfig, given: Joining) -> Result<(), Failure> {
     })?;
     let secret = given.secret.as_deref().and_then(Secret::new).ok_or_else(|| {
         Failure::usage("a node with an inter-broker listener requires the cluster secret")
-            .hint(format!("set {SECRET} in the environment, or 'secret:' in the config file (-c)"))
+            .hint(format!("add {SECRET}=<one random string for all nodes> to the environment, or 'secret:' to the config file (-c)"))
     })?;
     let alone = || BTreeMap::from([(config.node_id, internal_listen.clone())]);
     let voters = given.peers.unwrap_or_else(alone);
@@ -283,7 +314,7 @@ fn take_key(config: &mut ServerConfig, given: &mut Joining, setting: &str) -> Re
     // What is said later counts.
     match key {
         "listeners" => given.listens = false,
-        "advertised.listeners" => config.advertise = None,
+        "advertised.listeners" | "advertised.host.name" => config.advertise = None,
         _ => {}
     }
     let Some((flag, read)) = kafka_keys::flag_of(key, value, &config.settings) else { return Ok(()) };
@@ -327,8 +358,38 @@ mod tests {
     }
 
     fn config(words: &[&str]) -> Result<ServerConfig, String> {
+        config_in("", words)
+    }
+
+    fn config_in(variables: &str, words: &[&str]) -> Result<ServerConfig, String> {
+        let variables = variables.split(' ').filter_map(|pair| pair.split_once('='));
+        let environment = Environment::new(variables.map(|(name, value)| (format!("KAFKA_{name}").into(), value.into())));
         let matches = crate::cli::command().try_get_matches_from([&["klog", "serve"][..], words].concat()).expect("words of the verb");
-        config_of(matches.subcommand_matches("serve").expect("the verb")).map_err(|error| error.to_string())
+        config_of(matches.subcommand_matches("serve").expect("the verb"), &environment)
+            .map(|(config, _)| config)
+            .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn container_addresses_have_the_images_defaults() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, "secret: s").expect("writes");
+        for (variables, expected) in [
+            ("PORT=tcp://10.0.0.1:1", "*:9092 localhost:9092 -"),
+            ("ZOOKEEPER_CONNECT=z:2181", "*:9092 - -"),
+            ("ADVERTISED_LISTENERS=PLAINTEXT://k:1", "*:1 k:1 -"),
+            ("ADVERTISED_LISTENERS=PLAINTEXT://k:1 HOST_NAME=::1 ADVERTISED_HOST_NAME=old", "[::1]:1 k:1 -"),
+            ("ADVERTISED_HOST_NAME=k ADVERTISED_PORT=2 PORT=1", "*:1 k:2 -"),
+            ("CFG_LISTENERS=PLAINTEXT://a:1,CONTROLLER://:2 LISTENERS=PLAINTEXT://b:3", "a:1 - -"),
+            ("BROKER_ID=2 CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:2,3@c:3", "*:9092 - *:2"),
+            ("NODE_ID=4 INITIAL_CONTROLLERS=1@a:7:directory", "*:9092 - *:7"),
+        ] {
+            let config = config_in(variables, &["--env", "-c", file.path().to_str().expect("a name")]).expect(variables);
+            let advertised = config.advertise.map_or("-".to_owned(), |address| format!("{}:{}", address.host, address.port));
+            let internal = config.cluster.map_or("-".to_owned(), |cluster| cluster.internal_listen);
+            assert_eq!(format!("{} {advertised} {internal}", config.listen).replace(wildcard_host(), "*"), expected, "{variables}");
+        }
+        assert_eq!(config_in("LISTENERS=PLAINTEXT://:1", &["--set", "port=2"]).expect("a node").listen, "127.0.0.1:2");
     }
 
     #[test]

@@ -15,6 +15,8 @@ use super::node::Node;
 /// The one authorizer that there is: Kafka's name of it, or that without its package.
 const STANDARD: &str = "StandardAuthorizer";
 const PACKAGE: &str = "org.apache.kafka.metadata.authorizer.";
+/// Its ZooKeeper-era predecessors, which apply the same rules.
+const LEGACY: [&str; 3] = ["AclAuthorizer", "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
 const OPEN: &str = "allow.everyone.if.no.acl.found";
 
 /// What somebody wants to do something with.
@@ -92,7 +94,7 @@ impl Context {
 pub fn authorizer_of(settings: &Settings, first_user: Option<&str>) -> Result<Option<Authorizer>, StartError> {
     let set = |name: &str| settings.get(name).map(String::as_str).filter(|value| !value.is_empty());
     let Some(class) = set("authorizer.class.name") else { return Ok(None) };
-    if class.strip_prefix(PACKAGE).unwrap_or(class) != STANDARD {
+    if class.strip_prefix(PACKAGE).unwrap_or(class) != STANDARD && !LEGACY.contains(&class) {
         return Err(StartError::NoSuchAuthorizer { name: class.to_owned() });
     }
     let named = set("super.users").into_iter().flat_map(|users| users.split(';')).map(str::trim).filter(|user| !user.is_empty());

@@ -18,6 +18,9 @@ const INTER_BROKER: &str = "CONTROLLER";
 /// The key of the node's own certificate.
 pub const OWN: &str = "ssl.keystore.location";
 
+/// The key of the same certificate as PEM text.
+pub const OWN_PEM: &str = "ssl.keystore.certificate.chain";
+
 /// The key that says whether clients show certificates.
 pub const CLIENTS: &str = "ssl.client.auth";
 
@@ -112,7 +115,7 @@ impl ServerConfig {
                 return Err(ListenerError::Twice { name });
             }
             let (protocol, settings) = (Protocol::of(&self.settings, &name)?, settings_of(&self.settings, &name));
-            for (key, is_needed) in [(OWN, protocol.has_tls), (MECHANISMS, protocol.logs_in)] {
+            for (key, is_needed) in [(OWN, protocol.has_tls && !has_keystore(&settings)), (MECHANISMS, protocol.logs_in)] {
                 if is_needed && set(&settings, key).is_none() {
                     return Err(ListenerError::Lacks { name, protocol: protocol.name(), key });
                 }
@@ -123,7 +126,7 @@ impl ServerConfig {
         let mut inter_broker = Vec::new();
         if self.cluster.is_some() && TlsMode::of(&self.settings) != TlsMode::Disabled {
             let names: Vec<_> = inter_broker_listeners(&self.settings).map(str::to_owned).collect();
-            if set(&inter_broker_settings(&self.settings), OWN).is_none() {
+            if !has_keystore(&inter_broker_settings(&self.settings)) {
                 return Err(ListenerError::Lacks { name: names.join("/"), protocol: "TLS between nodes", key: OWN });
             }
             inter_broker.extend(names.into_iter().map(|name| (name, Protocol { has_tls: true, logs_in: false })));
@@ -147,13 +150,13 @@ fn check_use(settings: &Settings, all: &[(String, Protocol)], key: &str, value: 
         let names: Vec<String> = all.iter().map(|(name, _)| name.to_ascii_lowercase()).collect();
         return Err(ListenerError::NoSuch { key: key.to_owned(), names: names.join(", ") });
     }
-    let is_of_login = plain == MECHANISMS || plain.ends_with(JAAS);
+    let is_of_login = plain == MECHANISMS || plain.ends_with(JAAS) || plain.ends_with("sasl.oauthbearer.jwks.endpoint.url");
     let protocols = match (plain, value) {
         (_, "") | (CLIENTS, "none") => return Ok(()),
         (_, _) if plain.strip_suffix(JAAS).is_some_and(|mechanism| !OF_MODULES.contains(&mechanism)) => {
             return Err(ListenerError::LooseModule { key: key.to_owned() });
         }
-        (OWN, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL",
+        (OWN | OWN_PEM | "ssl.keystore.key", _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL",
         (CLIENTS, _) if !meant.iter().any(|(_, protocol)| protocol.has_tls) => "SSL or SASL_SSL, with ssl.keystore.location",
         (_, _) if is_of_login && !meant.iter().any(|(_, protocol)| protocol.logs_in) => "SASL_PLAINTEXT or SASL_SSL",
         (_, _) => return Ok(()),
@@ -188,7 +191,7 @@ pub fn protocol_of<'a>(settings: &'a Settings, name: &'a str) -> &'a str {
 /// A listener that nobody has named is called as what the settings have it speak, unless the map says what Kafka's would.
 fn unnamed(settings: &Settings) -> &'static str {
     match protocol_of(settings, UNNAMED).eq_ignore_ascii_case(UNNAMED) {
-        true => Protocol { has_tls: set(settings, OWN).is_some(), logs_in: set(settings, MECHANISMS).is_some() }.name(),
+        true => Protocol { has_tls: has_keystore(settings), logs_in: set(settings, MECHANISMS).is_some() }.name(),
         false => UNNAMED,
     }
 }
@@ -239,6 +242,10 @@ pub fn inter_broker_settings(settings: &Settings) -> Settings {
 pub fn declared_in(settings: &Settings, name: &str) -> Result<Option<DeclaredUsers>, ListenerError> {
     let module = set(settings, &format!("plain.{JAAS}"));
     module.map(|text| DeclaredUsers::read(text).ok_or_else(|| ListenerError::OtherModule { name: name.to_owned() })).transpose()
+}
+
+fn has_keystore(settings: &Settings) -> bool {
+    set(settings, OWN).or(set(settings, OWN_PEM)).is_some()
 }
 
 /// A setting, unless it is empty.

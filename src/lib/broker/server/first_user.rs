@@ -1,40 +1,56 @@
-//! Creates the first user of a cluster at startup.
+//! Creates the first users of a cluster at startup.
+
+use std::collections::BTreeMap;
 
 use crate::access::Mechanism;
 use crate::broker::api::node::Node;
-use crate::broker::config::FirstUser;
+use crate::broker::config::ServerConfig;
 use crate::broker::error::StartError;
 use crate::broker::net::connection::login::nonce;
 use crate::broker::telemetry::notices::Notice;
 use crate::controller::{Command, CredentialChange, SaltedPassword};
 use crate::types::limits;
 
-/// Creates the configured first user if the cluster has no users at all. The option tends to stay in a service definition, and must not
+/// Creates the configured users if the cluster has no users at all. The option tends to stay in a service definition, and must not
 /// bring back a user that was deleted. Fails if no client could ever authenticate.
 pub async fn create(node: &Node) -> Result<(), StartError> {
     let has_users = || !node.image().access().credentials.is_empty();
-    let Some(FirstUser { name, password }) = &node.config.first_user else {
+    let users = configured_users(&node.config)?;
+    if users.is_empty() {
         // Who gets in at one listener can make users for the others.
         let is_open = node.listeners.iter().any(|listener| listener.needs_no_users());
         return if is_open || has_users() { Ok(()) } else { Err(StartError::NobodyCanLogIn) };
-    };
-    let failed = |why: String| StartError::Failed(format!("cannot create user '{name:.255}': {why}"));
-    if name.is_empty() || limits::TEXT_BYTES_MAX < name.len() {
-        return Err(failed(format!("the name must be 1 to {} bytes long", limits::TEXT_BYTES_MAX)));
     }
-    let change = |mechanism: Mechanism| {
-        let (salt, iterations) = (nonce().into_bytes(), Mechanism::ITERATIONS_MIN);
-        let salted = mechanism.salted(password.reveal(), &salt, iterations.unsigned_abs());
-        CredentialChange { user: name.clone(), mechanism: Some(mechanism), password: Some(SaltedPassword { salt, salted, iterations }) }
-    };
     if !has_users() {
+        let changes = users.iter().flat_map(|(name, password)| Mechanism::ALL.map(|mechanism| credential(name, password, mechanism)));
+        let command = Command::MakeFirstUser(changes.collect());
         node.controller_client
-            .control(Command::MakeFirstUser(Mechanism::ALL.map(change).to_vec()))
+            .control(command)
             .await
-            .map_err(|error| failed(error.to_string()))?;
+            .map_err(|error| StartError::Failed(format!("cannot create the first user: {error}")))?;
     }
-    if !node.image().access().credentials.contains_key(name) {
-        node.partitions.notices().log_once(&Notice::NotFirst(name.clone()));
+    for name in users.into_keys().filter(|name| !node.image().access().credentials.contains_key(*name)) {
+        node.partitions.notices().log_once(&Notice::NotFirst(name.to_owned()));
     }
     Ok(())
+}
+
+/// Names and passwords from `sasl.scram.initial.users` and [`ServerConfig::first_user`].
+fn configured_users(config: &ServerConfig) -> Result<BTreeMap<&str, &str>, StartError> {
+    const KEY: &str = "sasl.scram.initial.users";
+    let pairs = config.settings.get(KEY).into_iter().flat_map(|pairs| pairs.split_whitespace());
+    let users: Option<BTreeMap<_, _>> = pairs.map(|pair| pair.split_once('=').filter(|(_, password)| !password.is_empty())).collect();
+    let mut users = users.ok_or_else(|| StartError::Failed(format!("invalid {KEY}: expected NAME=PASSWORD pairs separated by spaces")))?;
+    users.extend(config.first_user.iter().map(|user| (user.name.as_str(), user.password.reveal())));
+    if let Some(name) = users.keys().find(|name| name.is_empty() || limits::TEXT_BYTES_MAX < name.len()) {
+        let why = format!("the name must be 1 to {} bytes long", limits::TEXT_BYTES_MAX);
+        return Err(StartError::Failed(format!("cannot create user '{name:.255}': {why}")));
+    }
+    Ok(users)
+}
+
+fn credential(name: &str, password: &str, mechanism: Mechanism) -> CredentialChange {
+    let (salt, iterations) = (nonce().into_bytes(), Mechanism::ITERATIONS_MIN);
+    let salted = mechanism.salted(password, &salt, iterations.unsigned_abs());
+    CredentialChange { user: name.to_owned(), mechanism: Some(mechanism), password: Some(SaltedPassword { salt, salted, iterations }) }
 }

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Mutex};
 
+use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -12,17 +13,19 @@ use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
 
 use crate::access::{Password, SubjectRules, subject_of};
-use crate::broker::config::listeners::{CLIENTS, OWN, set};
+use crate::broker::config::listeners::{CLIENTS, OWN, OWN_PEM, set};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::client::security::trust::{self, Signed, Trusted};
 use crate::client::security::{KeyStore, SecurityConfig, StoreSource, TrustStore, bad};
-use crate::config::Settings;
+use crate::config::{Settings, items_of};
 
 /// The first byte of a TLS connection.
 pub const HANDSHAKE_RECORD: u8 = 22;
 
 const TRUSTED: &str = "ssl.truststore.location";
+const TRUSTED_PEM: &str = "ssl.truststore.certificates";
+const KEY_PEM: &str = "ssl.keystore.key";
 
 /// How clients are to speak TLS.
 pub struct Tls {
@@ -73,6 +76,11 @@ impl Tls {
         SecurityConfig { tls: true, own, trusted, any_name, ..SecurityConfig::default() }
     }
 
+    /// The allowed versions and cipher suites, for connecting to another node.
+    pub(crate) fn provider(&self) -> io::Result<Arc<CryptoProvider>> {
+        provider(&self.settings)
+    }
+
     /// The user that a certificate is for; `None` where no rule makes one of it.
     pub fn user_of(&self, certificate: &[u8]) -> Option<String> {
         // Between nodes no name stands for ANONYMOUS.
@@ -92,21 +100,54 @@ fn written(settings: &Settings) -> Written {
 fn stores(settings: &Settings) -> (KeyStore, TrustStore) {
     let file = |name| set(settings, name).map(|path| StoreSource::File(path.to_owned()));
     let password = |name| set(settings, name).map(Password::new);
-    let own =
-        KeyStore { source: file(OWN), key: None, password: password("ssl.keystore.password"), key_password: password("ssl.key.password") };
-    (own, TrustStore { source: file(TRUSTED), password: password("ssl.truststore.password") })
+    let pem = |name| password(name).map(StoreSource::Text);
+    let own = KeyStore {
+        source: file(OWN).or(pem(OWN_PEM)),
+        key: pem(KEY_PEM),
+        password: password("ssl.keystore.password"),
+        key_password: password("ssl.key.password"),
+    };
+    (own, TrustStore { source: file(TRUSTED).or(pem(TRUSTED_PEM)), password: password("ssl.truststore.password") })
+}
+
+/// Keeps only the allowed cipher suites. That also restricts the versions, as rustls does not negotiate one that has no suite.
+fn provider(settings: &Settings) -> io::Result<Arc<CryptoProvider>> {
+    let allows = |key, name: &str| set(settings, key).is_none() || items_of(settings, key).any(|allowed| allowed == name);
+    let mut provider = Arc::unwrap_or_clone(trust::provider());
+    provider.cipher_suites.retain(|suite| match suite.tls13() {
+        Some(_) => allows("ssl.enabled.protocols", "TLSv1.3") && set(settings, "ssl.protocol") != Some("TLSv1.2"),
+        None => allows("ssl.enabled.protocols", "TLSv1.2"),
+    });
+    if provider.cipher_suites.is_empty() {
+        return Err(bad("must contain TLSv1.2 or TLSv1.3, no higher than ssl.protocol", "ssl.enabled.protocols"));
+    }
+    let mut available = Vec::new();
+    provider.cipher_suites.retain(|suite| {
+        let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
+        available.push(name.clone());
+        allows("ssl.cipher.suites", &name)
+    });
+    if provider.cipher_suites.is_empty() {
+        return Err(bad(format!("must contain one of {}", available.join(", ")), "ssl.cipher.suites"));
+    }
+    Ok(Arc::new(provider))
 }
 
 fn server_config(settings: &Settings) -> io::Result<Arc<ServerConfig>> {
-    set(settings, OWN).ok_or_else(|| bad("this config is required", OWN))?;
+    for (file, pem) in [(OWN, OWN_PEM), (OWN, KEY_PEM), (TRUSTED, TRUSTED_PEM)] {
+        if set(settings, file).and(set(settings, pem)).is_some() {
+            return Err(bad(format!("cannot be combined with {file}"), pem));
+        }
+    }
     let (store, trusted) = stores(settings);
-    let builder = ServerConfig::builder_with_provider(trust::provider()).with_safe_default_protocol_versions();
+    store.source.as_ref().ok_or_else(|| bad("this config is required", OWN))?;
+    let builder = ServerConfig::builder_with_provider(provider(settings)?).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| bad(error, "TLS"))?;
     let asked = set(settings, CLIENTS).unwrap_or("none");
     let builder = match asked {
         "none" => builder.with_no_client_auth(),
         asked => {
-            set(settings, TRUSTED).ok_or_else(|| bad(format!("set {TRUSTED} to the CAs that sign client certificates"), CLIENTS))?;
+            trusted.source.as_ref().ok_or_else(|| bad(format!("set {TRUSTED} to the CAs that sign client certificates"), CLIENTS))?;
             let trusted = trusted.read()?;
             let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&trusted.authorities), trust::provider()).build().ok();
             let (subjects, is_required) = (trusted.subjects(), asked != "requested");

@@ -8,6 +8,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::sign::SingleCertAndKey;
@@ -19,14 +20,24 @@ use super::{SecurityConfig, bad};
 
 /// Speaks TLS with a broker from here on. `address` is its `host:port`.
 pub async fn secure(stream: TcpStream, address: &str, config: &SecurityConfig) -> io::Result<TlsStream<TcpStream>> {
+    secure_with(stream, address, config, trust::provider()).await
+}
+
+/// Like [`secure`], but only with the cipher suites of `provider`.
+pub async fn secure_with(
+    stream: TcpStream,
+    address: &str,
+    config: &SecurityConfig,
+    provider: Arc<CryptoProvider>,
+) -> io::Result<TlsStream<TcpStream>> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     let name = ServerName::try_from(host).map_err(|error| bad(error, address))?;
-    TlsConnector::from(Arc::new(tls_config(config)?)).connect(name, stream).await
+    TlsConnector::from(Arc::new(tls_config(config, provider)?)).connect(name, stream).await
 }
 
-fn tls_config(config: &SecurityConfig) -> io::Result<TlsConfig> {
-    let builder = TlsConfig::builder_with_provider(trust::provider()).with_safe_default_protocol_versions();
+fn tls_config(config: &SecurityConfig, provider: Arc<CryptoProvider>) -> io::Result<TlsConfig> {
+    let builder = TlsConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| bad(error, "TLS"))?.dangerous().with_custom_certificate_verifier(Arc::new(Brokers::of(config)?));
     Ok(match config.own.read()? {
         Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),

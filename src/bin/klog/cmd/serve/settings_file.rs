@@ -5,48 +5,25 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::Context as _;
-use klog::config::{JAAS, is_text, start_key, text, yaml};
-use klog::toolkit::properties;
+use klog::config::{self, JAAS, is_text, start_key, text, yaml};
 use klog::toolkit::properties::providers::{PROVIDERS, Providers};
+use klog::toolkit::properties::{self, Property};
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
 
+use super::environment::Variable;
+use super::{FLAGS, foreign_keys};
 use crate::exit::Failure;
 
+type Take<'a> = &'a mut dyn FnMut(&str, &str) -> Result<(), String>;
+
 /// Reads the file and gives each setting to `take`, in order: its name, its value as text. What `take` refuses is an error with the line.
-pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>) -> anyhow::Result<()> {
+/// The legacy and vendor keys of a properties file go to `foreign`.
+pub fn read(path: &Path, foreign: &mut config::Settings, take: Take<'_>) -> anyhow::Result<()> {
     let reading = || format!("cannot read {}", path.display());
     if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("properties")) {
-        // A file that was written for Kafka has several lines that are not for klog.
-        let mut refused = Vec::new();
-        let mut entries = properties::read(path).with_context(reading)?;
-        let providers = Providers::take_from(&mut entries);
-        for entry in entries {
-            // The next line has become a part of this one, and whatever refuses the value later would show it.
-            if !entry.key.ends_with(JAAS) && entry.value.contains(JAAS) {
-                refused.push(format!("line {}: the value contains {JAAS}: check for a trailing backslash", entry.line));
-                continue;
-            }
-            // As a password, the variable itself would let in whoever guesses it.
-            if providers.has_unknown_provider(&entry.value) {
-                refused.push(format!("line {}: the value uses a variable ${{NAME:…}} whose NAME is not in {PROVIDERS}", entry.line));
-                continue;
-            }
-            let Ok(value) = providers.resolve(&entry.value).map_err(|why| refused.push(format!("line {}: {why}", entry.line))) else {
-                continue;
-            };
-            let Err(why) = take(&entry.key, &value) else { continue };
-            let why = match entry.key.as_str() {
-                // Who only takes it out has each node of a cluster run alone.
-                "zookeeper.connect" => {
-                    "ZooKeeper is not supported: remove this line, and set controller.quorum.voters for a multi-node cluster"
-                }
-                known if entry.value.is_empty() && start_key(known).is_some() => &why,
-                _ if entry.has_printable_key() && !value.contains('=') => &why,
-                _ => "unknown or invalid config",
-            };
-            refused.push(format!("line {}: {why}", entry.line));
-        }
-        return if refused.is_empty() { Ok(()) } else { Err(Failure::usage(format!("{}, {}", path.display(), refused.join("; "))).into()) };
+        let entries = properties::read(path).with_context(reading)?;
+        let taken = take_properties(entries, None, foreign, take);
+        return taken.map_err(|why| Failure::usage(format!("{}, {why}", path.display())).into());
     }
     let text = text::read(path).with_context(reading)?;
     if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
@@ -58,8 +35,60 @@ pub fn read(path: &Path, take: &mut dyn FnMut(&str, &str) -> Result<(), String>)
         .map_err(|error| Failure::usage(format!("{}: {}", path.display(), yaml::problem(&text, &error))).into())
 }
 
+/// Treats variables like the lines of a properties file, which is what the images turn them into.
+pub fn take_variables(variables: Vec<Variable>, foreign: &mut config::Settings, take: Take<'_>) -> Result<(), Failure> {
+    let numbered = variables.into_iter().enumerate().map(|(line, Variable { name, key, value })| (name, Property { line, key, value }));
+    let (names, entries): (Vec<_>, Vec<_>) = numbered.unzip();
+    take_properties(entries, Some(&names), foreign, take).map_err(Failure::usage)
+}
+
+/// Reports all errors at once. If there are `variables`, an entry's line is an index into them.
+fn take_properties(
+    mut entries: Vec<Property>,
+    variables: Option<&[String]>,
+    foreign: &mut config::Settings,
+    take: Take<'_>,
+) -> Result<(), String> {
+    let providers = Providers::take_from(&mut entries);
+    let mut errors = Vec::new();
+    for entry in entries {
+        let (key, variable) = (entry.key.as_str(), variables.and_then(|names| names.get(entry.line)));
+        let is_flag = variable.is_none() && (FLAGS.contains(&key) || key == "secret");
+        let is_key =
+            variable.is_some() || entry.has_printable_key() || key.starts_with("confluent.") || foreign_keys::is_of_absent_component(key);
+        // The next line has become a part of this one, and whatever refuses the value later would show it.
+        let taken = if !key.ends_with(JAAS) && entry.value.to_ascii_lowercase().replace('_', ".").contains(JAAS) {
+            Err(format!("the value contains {JAAS}: check for a trailing backslash"))
+        } else if is_flag || start_key(key).is_some() {
+            take_known(&entry, &providers, take)
+        } else if is_key {
+            foreign_keys::check(&key.to_ascii_lowercase()).map(|()| _ = foreign.insert(entry.key.clone(), entry.value.clone()))
+        } else {
+            Err("unknown or invalid config".to_owned())
+        };
+        if let Err(why) = taken {
+            errors.push(format!("{}: {why}", variable.cloned().unwrap_or_else(|| format!("line {}", entry.line))));
+        }
+    }
+    if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
+}
+
+fn take_known(entry: &Property, providers: &Providers, take: Take<'_>) -> Result<(), String> {
+    // As a password, the variable itself would let in whoever guesses it.
+    if providers.has_unknown_provider(&entry.value) {
+        return Err(format!("the value uses a variable ${{NAME:…}} whose NAME is not in {PROVIDERS}"));
+    }
+    let value = providers.resolve(&entry.value)?;
+    // A value with '=' may have swallowed another setting, which could be a password. Errors about lists come later and quote them.
+    let hidden = || format!("invalid value for {}", entry.key);
+    if value.contains('=') && (entry.key.ends_with("listeners") || entry.key.ends_with("mechanisms") || entry.key.ends_with(".map")) {
+        return Err(hidden());
+    }
+    take(&entry.key, &value).map_err(|why| if value.contains(['=', '\n']) { hidden() } else { why })
+}
+
 struct Settings<'a> {
-    take: &'a mut dyn FnMut(&str, &str) -> Result<(), String>,
+    take: Take<'a>,
 }
 
 impl<'de> DeserializeSeed<'de> for Settings<'_> {
@@ -102,7 +131,7 @@ mod tests {
             taken.push((name.to_owned(), value.to_owned()));
             Ok(())
         };
-        let read = read(&path, &mut take);
+        let read = read(&path, &mut config::Settings::new(), &mut take);
         read.map(|()| taken).map_err(|error| error.to_string().replace(&path.display().to_string(), "klog.yaml"))
     }
 

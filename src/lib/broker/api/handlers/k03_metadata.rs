@@ -96,7 +96,7 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
             .filter(|broker| cx.node.metadata.is_named(broker, may_await_stopped))
             .filter_map(|broker| node(cx, broker.id, &image))
             .collect(),
-        cluster_id: Some(image.cluster_id().to_string()),
+        cluster_id: Some(cx.node.metadata.reported_cluster_id(&image)),
         controller_id: controller_id(cx, &image),
         topics,
         cluster_authorized_operations: cluster_operations(cx, request.include_cluster_authorized_operations),

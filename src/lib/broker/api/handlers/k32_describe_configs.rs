@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::access::AclOperation;
 use crate::broker::api::context::Context;
-use crate::config::{Entry, Key, Scope, keys};
+use crate::config::{Entry, Key, Scope, Source, keys, unimplemented};
 use crate::controller::{ClusterImage, Resource};
 use crate::types::TopicName;
 use crate::types::limits::DESCRIBED_RESOURCES_MAX;
@@ -14,7 +14,7 @@ use crate::wire::api::k32_describe_configs::{
 use crate::wire::error::ErrorCode;
 
 use super::configs::{Failure, SOURCE_OF_LOGGERS, broker_named, kind, may, source_number, type_number};
-use super::once;
+use super::merged;
 
 /// What the client wants to see of each key.
 #[derive(Clone, Copy)]
@@ -27,7 +27,7 @@ struct Wanted {
 pub async fn handle(cx: &Context, _version: i16, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let image = cx.node.image();
     let wanted = Wanted { synonyms: request.include_synonyms, documentation: request.include_documentation };
-    let asked = once(request.resources, |resource| (resource.resource_type, resource.resource_name.clone()));
+    let asked = merged(request.resources, |resource| (resource.resource_type, resource.resource_name.clone()), merge_keys);
     // Topics have to exist, which is limit enough.
     let mut others_count = 0;
     let results = asked.map(|resource| {
@@ -48,6 +48,13 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeConfigsRequest
     DescribeConfigsResponse { results: results.collect(), ..DescribeConfigsResponse::default() }
 }
 
+fn merge_keys(first: &mut RequestResource, repeat: RequestResource) {
+    match (&mut first.configuration_keys, repeat.configuration_keys) {
+        (Some(keys), Some(more)) if !keys.is_empty() && !more.is_empty() => keys.extend(more),
+        (keys, _) => *keys = None,
+    }
+}
+
 /// The keys that were asked for; no list and an empty one ask for all.
 fn only(configs: Vec<ResponseConfig>, keys: Option<Vec<String>>) -> Vec<ResponseConfig> {
     let Some(keys) = keys.filter(|keys| !keys.is_empty()) else { return configs };
@@ -65,13 +72,20 @@ fn describe(cx: &Context, image: &ClusterImage, resource_type: i8, name: &str, w
             Ok(keys(Scope::Topic).map(|key| shown(layers.own_entry(key, &topic.settings), wanted)).collect())
         }
         kind::BROKER => match broker_named(cx, name)? {
-            Some(_) => Ok(keys(Scope::Broker).map(|key| shown(layers.broker_entry(key), wanted)).collect()),
+            Some(_) => {
+                let ignored = unimplemented::keys().map(|key| layers.broker_entry(key)).filter(|entry| entry.source != Source::Default);
+                Ok(keys(Scope::Broker).map(|key| layers.broker_entry(key)).chain(ignored).map(|entry| shown(entry, wanted)).collect())
+            }
             None => {
                 let set = image.settings(&Resource::Cluster);
                 let is_set = |key: &&Key| set.contains_key(key.name);
                 let none = crate::config::Settings::new();
                 let layers = crate::config::Layers { node: &none, ..layers };
-                Ok(keys(Scope::Broker).filter(is_set).map(|key| shown(layers.broker_entry(key), wanted)).collect())
+                Ok(keys(Scope::Broker)
+                    .chain(unimplemented::keys())
+                    .filter(is_set)
+                    .map(|key| shown(layers.broker_entry(key), wanted))
+                    .collect())
             }
         },
         kind::BROKER_LOGGER => match broker_named(cx, name)? {

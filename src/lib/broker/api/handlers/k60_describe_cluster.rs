@@ -29,7 +29,7 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeClusterRequest
     });
     DescribeClusterResponse {
         endpoint_type: BROKERS,
-        cluster_id: image.cluster_id().to_string(),
+        cluster_id: cx.node.metadata.reported_cluster_id(&image),
         controller_id: controller_id(cx, &image),
         brokers: brokers.collect(),
         cluster_authorized_operations: cluster_operations(cx, request.include_cluster_authorized_operations),

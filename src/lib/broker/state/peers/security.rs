@@ -14,7 +14,7 @@ use crate::broker::config::listeners::inter_broker_settings;
 use crate::broker::state::tls::{HANDSHAKE_RECORD, Tls};
 use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::client::peer::{self, AcceptOptions, Admitted, Door, Gate, Lane, PeerConnection, PeerError, PeerInfo};
-use crate::client::security::{bad, secure};
+use crate::client::security::{bad, secure_with};
 use crate::types::BrokerId;
 
 /// The security configuration of a node's inter-broker connections.
@@ -64,7 +64,7 @@ impl PeerSecurity {
                 let info = peer::initiate(&mut stream, id, lane, door).await?;
                 return Ok((PeerConnection::over(stream, id, gate), info));
             };
-            let mut stream = secure(stream, address, &tls.client_config()).await?;
+            let mut stream = secure_with(stream, address, &tls.client_config(), tls.provider()?).await?;
             let info = peer::initiate(&mut stream, id, lane, door).await?;
             Ok((PeerConnection::over_tls(stream, id, gate), info))
         };

@@ -1,0 +1,73 @@
+//! Derives the addresses that a configuration leaves out, from ZooKeeper-era keys and the defaults of container images.
+
+use klog::broker::{Advertised, ServerConfig};
+use klog::config::items_of;
+use klog::toolkit::listeners::{parse_advertised_address, parse_listen_address, wildcard_host};
+
+use super::ignored::Ignored;
+use super::{CLIENT_PORT, Joining, to_advertised};
+use crate::exit::Failure;
+
+/// With `--env`, binds each advertised port on all interfaces unless `listeners` is set.
+pub fn derive_listeners(config: &mut ServerConfig) -> Result<(), Failure> {
+    let settings = &mut config.settings;
+    if !settings.contains_key("listeners") && settings.contains_key("advertised.listeners") {
+        let host = settings.get("host.name").map_or(String::new(), |host| bracketed(host));
+        let bind = |listener: &str| {
+            let (name, address) = listener.split_once("://")?;
+            Some(format!("{name}://{host}:{}", address.rsplit_once(':')?.1))
+        };
+        let listeners: Option<Vec<String>> = items_of(settings, "advertised.listeners").map(bind).collect();
+        let listeners = listeners.ok_or_else(|| Failure::usage("invalid advertised.listeners: expected NAME://HOST:PORT,…"))?;
+        settings.insert("listeners".to_owned(), listeners.join(","));
+        settings.remove("host.name");
+    }
+    if items_of(settings, "listeners").any(|listener| listener.starts_with("CONTROLLER://")) {
+        settings.entry("controller.listener.names".to_owned()).or_insert_with(|| "CONTROLLER".to_owned());
+    }
+    Ok(())
+}
+
+/// Applies `host.name`, `port` and their `advertised.` forms. As in Kafka 2, the listener configs replace them.
+pub fn apply_legacy(config: &mut ServerConfig, given: &mut Joining, in_container: bool, ignored: &mut Ignored) -> Result<(), Failure> {
+    let mut legacy = |keys: [&str; 2], is_replaced: bool| {
+        let values = keys.map(|key| config.settings.get(key).filter(|value| !value.is_empty()));
+        ignored.names.extend(keys.iter().zip(values).filter(|(_, value)| is_replaced && value.is_some()).map(|(key, _)| (*key).to_owned()));
+        Some(values).filter(|values| !is_replaced && values.iter().any(Option::is_some))
+    };
+    if let Some([host, port]) = legacy(["host.name", "port"], given.listens) {
+        let host = host.map_or(if in_container { wildcard_host() } else { "127.0.0.1" }.to_owned(), |host| bracketed(host));
+        let address = format!("{host}:{}", port.unwrap_or(&CLIENT_PORT.to_string()));
+        config.listen = parse_listen_address(&address).map_err(|why| Failure::usage(format!("{why} (in host.name)")))?;
+        given.listens = true;
+    }
+    let is_replaced = config.advertise.is_some() || config.settings.contains_key("advertised.listeners");
+    if let Some([host, port]) = legacy(["advertised.host.name", "advertised.port"], is_replaced) {
+        let own_name = || std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let host = host.or(config.settings.get("host.name")).cloned().unwrap_or_else(own_name);
+        let address = parse_advertised_address(&format!("{}:{}", host.trim(), port.map_or("0", String::as_str)));
+        config.advertise = Some(to_advertised(address.map_err(|why| Failure::usage(format!("{why} (in advertised.host.name)")))?));
+    }
+    Ok(())
+}
+
+/// With `--env`, listens on all interfaces where nothing else is configured.
+pub fn apply_container_defaults(config: &mut ServerConfig, given: &mut Joining, ignored: &Ignored) {
+    let voters = given.peers.as_ref().filter(|voters| voters.keys().any(|id| *id != config.node_id));
+    if !given.listens && given.internal_listen.is_none() {
+        (config.listen, given.listens) = (format!("{}:{CLIENT_PORT}", wildcard_host()), true);
+        // This is apache/kafka's default. The ZooKeeper-era images advertise an address that other containers can reach.
+        if voters.is_none() && !ignored.has_zookeeper() {
+            config.advertise.get_or_insert(Advertised { host: "localhost".to_owned(), port: CLIENT_PORT });
+        }
+    }
+    // A Kafka node without the controller role has no controller listener, but every klog node needs one.
+    let voter = voters.and_then(|voters| voters.get(&config.node_id).or(voters.values().next()));
+    if let Some((_, port)) = voter.and_then(|address| address.rsplit_once(':')) {
+        given.internal_listen.get_or_insert_with(|| format!("{}:{port}", wildcard_host()));
+    }
+}
+
+fn bracketed(host: &str) -> String {
+    if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host.to_owned() }
+}

@@ -1,0 +1,83 @@
+//! Decides whether a legacy, vendor or misspelled key in a properties file or the environment can be ignored.
+
+use klog::config::{Scope, keys, start_key};
+
+/// Prefixes of components that klog does not run. Their credentials protect nothing in the broker.
+const ABSENT_COMPONENTS: &str = "zookeeper. confluent.balancer. confluent.license confluent.metrics. confluent.monitoring. \
+    confluent.schema.registry. confluent.support. confluent.telemetry. confluent.basic.auth. cruise.control. kafka.rest. \
+    password.encoder. delegation.token. remote.log. rsm.config. rlmm.config. schema.registry. producer. consumer.";
+/// Client properties that are common in broker configs. `Ignored::into_warnings` compares them with the listeners.
+const CLIENT_PROPERTIES: [&str; 3] = ["security.protocol", "sasl.mechanism", "sasl.inter.broker.protocol"];
+/// A key is about security if one of its words starts with one of these.
+const SECURITY_STEMS: &str = "acl auth cert cipher credential encrypt fips jaas jwks jwt kerberos keystore ldap mtls oauth password \
+    principal rbac sasl scram secret secur ssl super tls truststore";
+/// Keys without such a word that decide who can connect or what clients can do.
+const ACCESS_KEYS: &str = "listen listeners advertised.listeners host.name controller.listener.names inter.broker.listener.name \
+    connections.max.reauth.ms max.connections max.connections.per.ip max.connections.per.ip.overrides max.connection.creation.rate \
+    delete.topic.enable alter.config.policy.class.name create.topic.policy.class.name client.quota.callback.class";
+
+/// Whether the key belongs to a component that klog does not run.
+pub fn is_of_absent_component(key: &str) -> bool {
+    ABSENT_COMPONENTS.split(' ').any(|prefix| key.starts_with(prefix))
+}
+
+/// Fails if ignoring this unknown key could weaken security. The message does not repeat the key.
+pub fn check(key: &str) -> Result<(), String> {
+    if is_of_absent_component(key) || CLIENT_PROPERTIES.contains(&key) {
+        return Ok(());
+    }
+    let is_override = key.starts_with("listener.name.");
+    let mut suffixes = key.match_indices('.').map(|(dot, _)| &key[dot + 1..]);
+    if is_override && suffixes.any(|suffix| start_key(suffix).is_some_and(|key| key.is_ignored())) {
+        return Ok(());
+    }
+    match intended_key(key) {
+        Some(intended) => Err(format!("unknown config (did you mean {intended}?)")),
+        None if is_override || is_about_security(key) => {
+            Err("klog does not implement this config, and ignoring it could weaken security; correct it or remove it".to_owned())
+        }
+        None => Ok(()),
+    }
+}
+
+fn is_about_security(key: &str) -> bool {
+    key.split(['.', '_', '-']).any(|word| SECURITY_STEMS.split(' ').any(|stem| word.starts_with(stem)))
+}
+
+/// The security key that differs from `key` only by separators and a typo or two.
+fn intended_key(key: &str) -> Option<&'static str> {
+    let letters = |key: &str| key.replace(['.', '_', '-'], "");
+    let typed = letters(key);
+    let candidates = keys(Scope::Broker).map(|key| key.name).filter(|name| is_about_security(name)).chain(ACCESS_KEYS.split(' '));
+    let (distance, name) = candidates.map(|name| (strsim::osa_distance(&typed, &letters(name)), name)).min()?;
+    (distance <= if typed.len() < 8 { 1 } else { 2 }).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn legacy_and_vendor_keys_are_ignored() {
+        let harmless = "zookeeper.ssl.keystore.password confluent.metrics.reporter.sasl.jaas.config confluent.cluster.link.enable \
+            max.request.size inter.broker.protocol.version auto.create.topics listener.name.a.num.network.threads";
+        for key in harmless.split(' ') {
+            assert_eq!(check(key), Ok(()), "{key}");
+        }
+        for key in ["confluent.authorizer.access.rule.providers", "ldap.user.search.base", "listener.name.a.max.connections"] {
+            assert!(check(key).is_err(), "{key}");
+        }
+    }
+
+    #[test]
+    fn no_single_typo_hides_a_security_key() {
+        for key in ["authorizer.class.name", "ssl.client.auth", "sasl.enabled.mechanisms", "listeners", "connections.max.reauth.ms"] {
+            for at in 0..key.len() {
+                for replacement in ["", "q"] {
+                    let typo = format!("{}{replacement}{}", &key[..at], &key[at + 1..]);
+                    assert!(check(&typo).is_err_and(|why| why.contains(key)), "{typo}");
+                }
+            }
+        }
+    }
+}
