@@ -42,6 +42,7 @@ mod cluster_members;
 mod cluster_network;
 mod connections;
 mod consumer_groups;
+mod containers;
 mod coordinator_records;
 mod costly;
 mod crash;
