@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use klog::wire::api::k03_metadata::MetadataRequest;
 use klog::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey, ResponseSupportedFeature};
-use klog::wire::api::{ApiKey, Request};
+use klog::wire::api::{Api, ApiKey, Request};
 use klog::wire::codec::{Reader, Wire, Writer};
 use klog::wire::error::ErrorCode;
 use klog::wire::header::{RequestHeader, write_response_header};
@@ -79,12 +79,12 @@ fn ranges_hold_what_clients_use_without_asking() {
 #[test]
 fn ranges_are_those_of_kafka_4_3() {
     for range in ranges(&Node::start()) {
-        let key = ApiKey::try_from(range.api_key).unwrap();
+        let key = Api::try_from(range.api_key).unwrap();
         let (mut first, mut last) = key.versions();
         match key {
             // Old librdkafka compresses only if Produce v0 is advertised. InitProducerId v6 is not stable in Kafka 4.3.
-            ApiKey::Produce => first = 0,
-            ApiKey::InitProducerId => last = 5,
+            Api::Produce => first = 0,
+            Api::InitProducerId => last = 5,
             _ => (),
         }
         assert_eq!((range.min_version, range.max_version), (first, last), "{}", key.name());

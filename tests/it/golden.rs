@@ -1,9 +1,9 @@
 //! Real frames of Apache Kafka and ten clients decode, and encode again to the same bytes.
 
 use bytes::Bytes;
-use klog::wire::api::{ApiKey, reencode_request, reencode_response};
+use klog::wire::api::Api;
 use klog::wire::codec::{Reader, Writer};
-use klog::wire::header::{RequestHeader, read_response_header, write_response_header};
+use klog::wire::header::RequestHeader;
 
 pub fn unhex(text: &str) -> Vec<u8> {
     assert!(text.len().is_multiple_of(2));
@@ -16,19 +16,19 @@ fn check(line: &str) -> Result<bool, String> {
     let request = Bytes::from(unhex(words[2]));
     let mut input = Reader::new(request.clone());
     let header = RequestHeader::read(&mut input).map_err(|e| format!("request header: {e}"))?;
-    let Ok(api) = ApiKey::try_from(header.key) else { return Ok(false) };
+    let Ok(api) = Api::try_from(header.key) else { return Ok(false) };
     let body = request.slice(request.len() - input.left()..);
     let mut again = Writer::default();
     header.write(&mut again);
     assert_eq!(again.bytes, request[..request.len() - body.len()]);
-    if api == ApiKey::ApiVersions && api.checked_version(header.version).is_err() {
+    if api == Api::ApiVersions && api.checked_version(header.version).is_err() {
         // KIP-511: a version that the broker does not know is answered in version 0.
         let body = Bytes::from(unhex(words[3])).slice(4..);
-        let encoded = reencode_response(api, 0, body.clone()).map_err(|e| format!("response: {e}"))?;
+        let encoded = api.reencode_response(0, body.clone()).map_err(|e| format!("response: {e}"))?;
         assert_eq!(hex(&body), hex(&encoded));
         return Ok(true);
     }
-    let encoded = reencode_request(api, header.version, body.clone()).map_err(|e| format!("request: {e}"))?;
+    let encoded = api.reencode_request(header.version, body.clone()).map_err(|e| format!("request: {e}"))?;
     // librdkafka 2.16 sends bytes after the body of Metadata v13.
     if body[..] != encoded[..] && !body.starts_with(&encoded) {
         return Err(format!("request differs:\n  {}\n  {}", hex(&body), hex(&encoded)));
@@ -38,12 +38,12 @@ fn check(line: &str) -> Result<bool, String> {
     }
     let response = Bytes::from(unhex(words[3]));
     let mut input = Reader::new(response.clone());
-    let correlation = read_response_header(api, header.version, &mut input).map_err(|e| format!("response header: {e}"))?;
+    let correlation = api.read_response_header(header.version, &mut input).map_err(|e| format!("response header: {e}"))?;
     assert_eq!(correlation, header.correlation_id);
     let body = response.slice(response.len() - input.left()..);
     let mut again = Writer::default();
-    write_response_header(api, header.version, correlation, &mut again);
-    let encoded = reencode_response(api, header.version, body.clone()).map_err(|e| format!("response: {e}"))?;
+    api.write_response_header(header.version, correlation, &mut again);
+    let encoded = api.reencode_response(header.version, body.clone()).map_err(|e| format!("response: {e}"))?;
     if body[..] != encoded[..] {
         return Err(format!("response differs:\n  {}\n  {}", hex(&body), hex(&encoded)));
     }
@@ -80,6 +80,6 @@ fn frames_of_kafka_and_its_clients() {
         }
     }
     assert!(wrong.is_empty(), "{} of {lines} lines:\n{}", wrong.len(), wrong.join("\n"));
-    // Keys of share groups (76-92) have no messages here yet.
+    // Keys 83-85 are internal to Kafka.
     assert!(600 < known, "only {known} of {lines} golden lines");
 }

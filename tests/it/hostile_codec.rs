@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use klog::types::limits;
-use klog::wire::api::{ApiKey, reencode_request, reencode_response};
+use klog::wire::api::Api;
 use klog::wire::codec::Reader;
-use klog::wire::header::{RequestHeader, read_response_header};
+use klog::wire::header::RequestHeader;
 use klog::wire::records::{BatchView, Compression, RecordError, compress, decompress, split_batches};
 
 use crate::golden::{frame_lines, unhex};
@@ -55,14 +55,14 @@ pub fn mutate(bytes: &mut Vec<u8>, dice: &mut Dice) {
 fn decode(request: &Bytes, response: Option<&Bytes>) {
     let mut input = Reader::new(request.clone());
     let Ok(header) = RequestHeader::read(&mut input) else { return };
-    let Ok(api) = ApiKey::try_from(header.key) else { return };
+    let Ok(api) = Api::try_from(header.key) else { return };
     let Some(response) = response else {
-        reencode_request(api, header.version, request.slice(request.len() - input.left()..)).ok();
+        api.reencode_request(header.version, request.slice(request.len() - input.left()..)).ok();
         return;
     };
     let mut input = Reader::new(response.clone());
-    if read_response_header(api, header.version, &mut input).is_ok() {
-        reencode_response(api, header.version, response.slice(response.len() - input.left()..)).ok();
+    if api.read_response_header(header.version, &mut input).is_ok() {
+        api.reencode_response(header.version, response.slice(response.len() - input.left()..)).ok();
     }
 }
 
@@ -107,18 +107,18 @@ fn golden_frames_cut_changed_and_blown_up_take_no_more_memory_than_their_size_al
 fn counts_without_elements_take_no_memory() {
     // Metadata v1 with 2^31-1 topics; FindCoordinator v4 with 2^32-2 keys, compact; Fetch v4 with a frame that is all counts.
     for (api, version, body) in [
-        (ApiKey::Metadata, 1, vec![0x7f, 0xff, 0xff, 0xff]),
-        (ApiKey::FindCoordinator, 4, vec![0, 0xff, 0xff, 0xff, 0xff, 0x0f]),
-        (ApiKey::Metadata, 12, vec![0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0]),
-        (ApiKey::CreateTopics, 5, vec![0x80, 0x80, 0x01]),
+        (Api::Metadata, 1, vec![0x7f, 0xff, 0xff, 0xff]),
+        (Api::FindCoordinator, 4, vec![0, 0xff, 0xff, 0xff, 0xff, 0x0f]),
+        (Api::Metadata, 12, vec![0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0]),
+        (Api::CreateTopics, 5, vec![0x80, 0x80, 0x01]),
     ] {
-        let peak = peak_of(|| assert!(reencode_request(api, version, body.clone().into()).is_err()));
+        let peak = peak_of(|| assert!(api.reencode_request(version, body.clone().into()).is_err()));
         assert!(peak < 1000, "{} v{version}: {peak}", api.name());
     }
     // A frame of a megabyte whose count is as large as its bytes allow, of elements that are large in memory.
     let mut body = 1_000_000i32.to_be_bytes().to_vec();
     body.resize(1_000_000, 0);
-    let peak = peak_of(|| drop(reencode_request(ApiKey::Metadata, 1, body.clone().into())));
+    let peak = peak_of(|| drop(Api::Metadata.reencode_request(1, body.clone().into())));
     assert!(peak <= allowed(body.len()), "{peak}");
 }
 

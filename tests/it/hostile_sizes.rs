@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use klog::wire::api::ApiKey;
+use klog::wire::api::Api;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::api::{k27_write_txn_markers as k27, k49_alter_client_quotas as k49};
 use klog::wire::api::{k43_elect_leaders as k43, k45_alter_partition_reassignments as k45, k51_alter_user_scram_credentials as k51};
@@ -114,7 +114,7 @@ impl Blown<'_> {
     }
 
     /// By how much the node's memory rises while it answers, in KiB.
-    fn cost_kib(&self, node: &Node, api: ApiKey) -> u64 {
+    fn cost_kib(&self, node: &Node, api: Api) -> u64 {
         let mut frame = Writer::default();
         // The header: no correlation id and no client id.
         frame.put(&[api.number(), self.version.number, 0, 0, 0].map(i16::to_be_bytes).concat());
@@ -137,7 +137,7 @@ fn node() -> Node {
 }
 
 /// The requests of one key and version that cost too much.
-fn costly(node: &Node, api: ApiKey, version: i16, mut request: &str) -> Vec<String> {
+fn costly(node: &Node, api: Api, version: i16, mut request: &str) -> Vec<String> {
     let fields = &fields(&mut request, version, 0);
     let mut found = Vec::new();
     for list in (0..fields.len()).filter(|at| fields[*at].is_list) {
@@ -160,12 +160,11 @@ fn no_short_request_takes_much_memory() {
     let node = node();
     let mut served = Raw::connect(node.address()).unwrap().call(0, &ApiVersionsRequest::default()).api_keys;
     // What the others name is there until they are through.
-    served.sort_by_key(|key| {
-        [ApiKey::OffsetDelete, ApiKey::DeleteGroups, ApiKey::DeleteTopics].iter().position(|last| last.number() == key.api_key)
-    });
+    served
+        .sort_by_key(|key| [Api::OffsetDelete, Api::DeleteGroups, Api::DeleteTopics].iter().position(|last| last.number() == key.api_key));
     let mut found = Vec::new();
     for key in served {
-        let api = ApiKey::try_from(key.api_key).unwrap();
+        let api = Api::try_from(key.api_key).unwrap();
         let (_, message) = messages.split_once(&format!("\n{} {} ", key.api_key, api.name())).expect("is written down");
         let request = message.split_once("\n>").unwrap().1.split_once("\n<").unwrap().0;
         for version in BTreeSet::from([key.min_version.max(api.versions().0), key.max_version]) {

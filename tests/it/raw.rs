@@ -6,9 +6,9 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klog::wire::api::Request;
+use klog::wire::api::ApiRequest;
 use klog::wire::codec::{Reader, Wire};
-use klog::wire::header::{RequestHeader, encode_request, read_response_header};
+use klog::wire::header::{RequestHeader, encode_request};
 
 use crate::support::LONG;
 
@@ -67,28 +67,28 @@ impl Raw {
     }
 
     /// Sends a request and returns its correlation id.
-    pub fn send<R: Request>(&mut self, version: i16, request: &R) -> io::Result<i32> {
+    pub fn send<R: ApiRequest>(&mut self, version: i16, request: &R) -> io::Result<i32> {
         self.correlation_id += 1;
         let header =
-            RequestHeader { key: R::KEY.number(), version, correlation_id: self.correlation_id, client_id: Some("by hand".to_owned()) };
+            RequestHeader { key: R::API.number(), version, correlation_id: self.correlation_id, client_id: Some("by hand".to_owned()) };
         self.send_frame(&encode_request(&header, request).bytes)?;
         Ok(self.correlation_id)
     }
 
     /// Sends requests in one write and returns their correlation ids.
-    pub fn send_together<R: Request>(&mut self, version: i16, requests: &[R]) -> io::Result<Vec<i32>> {
+    pub fn send_together<R: ApiRequest>(&mut self, version: i16, requests: &[R]) -> io::Result<Vec<i32>> {
         let (bytes, ids) = self.frames(version, requests);
         self.send_bytes(&bytes).map(|()| ids)
     }
 
     /// The next requests as they travel, and their correlation ids.
-    pub fn frames<R: Request>(&mut self, version: i16, requests: &[R]) -> (Vec<u8>, Vec<i32>) {
+    pub fn frames<R: ApiRequest>(&mut self, version: i16, requests: &[R]) -> (Vec<u8>, Vec<i32>) {
         let (mut bytes, mut ids) = (Vec::new(), Vec::new());
         for request in requests {
             self.correlation_id += 1;
             ids.push(self.correlation_id);
             let header =
-                RequestHeader { key: R::KEY.number(), version, correlation_id: self.correlation_id, client_id: Some("by hand".to_owned()) };
+                RequestHeader { key: R::API.number(), version, correlation_id: self.correlation_id, client_id: Some("by hand".to_owned()) };
             let frame = encode_request(&header, request).bytes;
             bytes.extend_from_slice(&i32::try_from(frame.len()).unwrap().to_be_bytes());
             bytes.extend_from_slice(&frame);
@@ -97,17 +97,17 @@ impl Raw {
     }
 
     /// The answer to the oldest request that has none yet; `None` where the other side has closed.
-    pub fn read<R: Request>(&mut self, version: i16) -> io::Result<Option<(i32, R::Response)>> {
+    pub fn read<R: ApiRequest>(&mut self, version: i16) -> io::Result<Option<(i32, R::Response)>> {
         let Some(frame) = self.read_frame()? else { return Ok(None) };
         let mut input = Reader::new(frame);
-        let correlation_id = read_response_header(R::KEY, version, &mut input).unwrap();
-        let response = R::Response::get(R::KEY.version(version), &mut input).unwrap();
+        let correlation_id = R::API.read_response_header(version, &mut input).unwrap();
+        let response = R::Response::get(R::API.version(version), &mut input).unwrap();
         assert_eq!(input.left(), 0, "bytes after the answer");
         Ok(Some((correlation_id, response)))
     }
 
     /// One request and its answer.
-    pub fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
+    pub fn call<R: ApiRequest>(&mut self, version: i16, request: &R) -> R::Response {
         let sent = self.send(version, request).unwrap();
         let (correlation_id, response) = self.read::<R>(version).unwrap().expect("the node closed the connection");
         assert_eq!(correlation_id, sent);

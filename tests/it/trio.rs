@@ -12,7 +12,7 @@ use klog::broker::{ClusterConfig, ListenerConfig, Server, ServerConfig};
 use klog::client::peer::{Gate, PeerConnection, Secret};
 use klog::config::{self, Settings};
 use klog::types::BrokerId;
-use klog::wire::api::Request;
+use klog::wire::api::ApiRequest;
 use klog::wire::api::k30003_faults::FaultsRequest;
 use nix::sys::socket::{setsockopt, sockopt};
 use tempfile::TempDir;
@@ -218,7 +218,7 @@ impl Nodes {
     }
 
     /// Asks a node what a client would.
-    pub async fn ask<R: Request>(&self, number: i32, version: i16, request: &R) -> R::Response {
+    pub async fn ask<R: ApiRequest>(&self, number: i32, version: i16, request: &R) -> R::Response {
         let stream = TcpStream::connect(self.addresses[&number]).await.unwrap();
         let client = PeerConnection::over(stream, id(number), Gate::open());
         timeout(LONG, client.call(version, request)).await.expect("an answer in time").unwrap()

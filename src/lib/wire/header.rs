@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::api::ApiKey;
+use super::api::{Api, ApiKey, ApiRequest};
 use super::codec::{DecodeError, Nullable, Reader, Version, Wire, Writer};
 
 /// What stands before every request.
@@ -27,7 +27,7 @@ impl RequestHeader {
         let version = i16::get(OLD, input)?;
         let correlation_id = i32::get(OLD, input)?;
         let client_id = String::get_nullable(OLD, input)?;
-        if ApiKey::try_from(key).is_ok_and(|api| api.version(version).flexible) {
+        if Api::try_from(key).is_ok_and(|api| api.version(version).flexible) {
             input.tagged(&mut |_, _| Ok(()))?;
         }
         Ok(RequestHeader { key, version, correlation_id, client_id })
@@ -39,45 +39,57 @@ impl RequestHeader {
         self.version.put(OLD, out);
         self.correlation_id.put(OLD, out);
         String::put_nullable(self.client_id.as_ref(), OLD, out);
-        if ApiKey::try_from(self.key).is_ok_and(|api| api.version(self.version).flexible) {
+        if Api::try_from(self.key).is_ok_and(|api| api.version(self.version).flexible) {
             out.put_uvarint(0);
         }
     }
 }
 
-/// Writes the header of an answer. That of ApiVersions never has a tagged section (KIP-511).
+impl Api {
+    /// Writes a response header. That of ApiVersions never has a tagged section (KIP-511).
+    pub fn write_response_header(self, version: i16, correlation_id: i32, out: &mut Writer) {
+        correlation_id.put(OLD, out);
+        if self.has_flexible_response_header(version) {
+            out.put_uvarint(0);
+        }
+    }
+
+    /// Reads a response header and returns its correlation id.
+    pub fn read_response_header(self, version: i16, input: &mut Reader) -> Result<i32, DecodeError> {
+        let correlation_id = i32::get(OLD, input)?;
+        if self.has_flexible_response_header(version) {
+            input.tagged(&mut |_, _| Ok(()))?;
+        }
+        Ok(correlation_id)
+    }
+
+    fn has_flexible_response_header(self, version: i16) -> bool {
+        self != Api::ApiVersions && self.version(version).flexible
+    }
+}
+
+/// [`Api::write_response_header`] for an [`ApiKey`].
 pub fn write_response_header(api: ApiKey, version: i16, correlation_id: i32, out: &mut Writer) {
-    correlation_id.put(OLD, out);
-    if response_header_is_flexible(api, version) {
-        out.put_uvarint(0);
-    }
+    api.api().write_response_header(version, correlation_id, out);
 }
 
-/// Reads the header of an answer and gives its correlation id.
+/// [`Api::read_response_header`] for an [`ApiKey`].
 pub fn read_response_header(api: ApiKey, version: i16, input: &mut Reader) -> Result<i32, DecodeError> {
-    let correlation_id = i32::get(OLD, input)?;
-    if response_header_is_flexible(api, version) {
-        input.tagged(&mut |_, _| Ok(()))?;
-    }
-    Ok(correlation_id)
-}
-
-fn response_header_is_flexible(api: ApiKey, version: i16) -> bool {
-    api != ApiKey::ApiVersions && api.version(version).flexible
+    api.api().read_response_header(version, input)
 }
 
 /// A request frame without its length prefix.
-pub fn encode_request<R: super::api::Request>(header: &RequestHeader, request: &R) -> Writer {
+pub fn encode_request<R: ApiRequest>(header: &RequestHeader, request: &R) -> Writer {
     let mut out = Writer::default();
     header.write(&mut out);
-    request.put(R::KEY.version(header.version), &mut out);
+    request.put(R::API.version(header.version), &mut out);
     out
 }
 
 /// The body of a response frame without its length prefix, whose header was checked by the caller to fit.
-pub fn decode_response<R: super::api::Request>(version: i16, frame: Bytes) -> Result<(i32, R::Response), DecodeError> {
+pub fn decode_response<R: ApiRequest>(version: i16, frame: Bytes) -> Result<(i32, R::Response), DecodeError> {
     let mut input = Reader::new(frame);
-    let correlation_id = read_response_header(R::KEY, version, &mut input)?;
-    let response = R::Response::get(R::KEY.version(version), &mut input)?;
+    let correlation_id = R::API.read_response_header(version, &mut input)?;
+    let response = R::Response::get(R::API.version(version), &mut input)?;
     Ok((correlation_id, response))
 }

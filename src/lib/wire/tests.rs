@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable, Message};
 
-use super::api::{self, ApiKey};
+use super::api::{self, Api};
 use super::codec::{DecodeError, Reader, Version, Wire, Writer};
 use super::sample::{Dice, Sample};
 
@@ -23,12 +23,12 @@ fn decode<T: Wire>(v: Version, bytes: Bytes) -> Result<T, DecodeError> {
 #[derive(Default)]
 pub(super) struct Compared {
     compared: usize,
-    unknown: Vec<(ApiKey, &'static str, i16)>,
+    unknown: Vec<(Api, &'static str, i16)>,
     wrong: Vec<String>,
 }
 
 /// Versions of Kafka 4.3 that the crate was not generated with: what stands beside these is `tests/golden` alone.
-const NOT_IN_THE_ORACLE: [&str; 11] = [
+const NOT_IN_THE_ORACLE: [&str; 17] = [
     "ListOffsets request v11",
     "ListOffsets response v11",
     "OffsetCommit request v10",
@@ -40,12 +40,18 @@ const NOT_IN_THE_ORACLE: [&str; 11] = [
     "DescribeLogDirs response v5",
     "AddRaftVoter request v1",
     "AddRaftVoter response v1",
+    "ShareFetch request v2",
+    "ShareFetch response v2",
+    "ShareAcknowledge request v2",
+    "ShareAcknowledge response v2",
+    "DescribeShareGroupOffsets request v1",
+    "DescribeShareGroupOffsets response v1",
 ];
 
 const SAMPLES_PER_VERSION: u64 = 24;
 
 impl Compared {
-    pub(super) fn message<Ours, Theirs>(&mut self, api: ApiKey, side: &'static str)
+    pub(super) fn message<Ours, Theirs>(&mut self, api: Api, side: &'static str)
     where
         Ours: Wire + Sample + PartialEq + Debug,
         Theirs: Message + Encodable + Decodable + Debug,
@@ -96,7 +102,7 @@ fn every_message_beside_the_oracle_both_ways() {
     assert!(compared.wrong.is_empty(), "{} messages:\n{}", compared.wrong.len(), compared.wrong.join("\n"));
     let unknown: Vec<String> = compared.unknown.iter().map(|(api, side, number)| format!("{} {side} v{number}", api.name())).collect();
     assert_eq!(unknown, NOT_IN_THE_ORACLE);
-    assert_eq!(compared.compared, 483, "messages times versions");
+    assert_eq!(compared.compared, 497, "messages times versions");
 }
 
 /// One sampled message in its bytes, with a decoder for variations of them.
@@ -108,7 +114,7 @@ pub(super) struct Sampled<'a> {
 
 pub(super) type EachSample<'a> = dyn FnMut(&Sampled<'_>) + 'a;
 
-pub(super) fn samples<T: Wire + Sample + PartialEq + Debug>(api: ApiKey, side: &'static str, dice: &mut Dice, each: &mut EachSample<'_>) {
+pub(super) fn samples<T: Wire + Sample + PartialEq + Debug>(api: Api, side: &'static str, dice: &mut Dice, each: &mut EachSample<'_>) {
     let (first, last) = api.versions();
     for number in first..=last {
         let version = api.version(number);
@@ -156,7 +162,7 @@ fn every_message_cut_damaged_and_blown_up_is_an_error_or_another_message() {
 
 #[test]
 fn tags_of_the_future_are_passed_over() {
-    let v = ApiKey::Metadata.version(12);
+    let v = Api::Metadata.version(12);
     let request = super::api::k03_metadata::MetadataRequest::sample(v, &mut Dice::new(3));
     let mut bytes = encode(&request, v).to_vec();
     assert_eq!(bytes.pop(), Some(0), "no tagged fields yet");
@@ -171,7 +177,7 @@ fn what_went_wrong_fits_into_every_version() {
     use super::api::k33_alter_configs::ResponseResource;
     let said = ResponseResource { error_message: Some("é".repeat(20_000)), ..ResponseResource::default() };
     for number in [0, 2] {
-        let v = ApiKey::AlterConfigs.version(number);
+        let v = Api::AlterConfigs.version(number);
         let read: ResponseResource = decode(v, encode(&said, v)).expect("is whole");
         assert_eq!(read.error_message, Some("é".repeat(16_383)));
     }

@@ -21,7 +21,7 @@ use super::gate::Gate;
 use super::handshake::{Door, dial};
 use super::{Lane, PeerError};
 use crate::types::{BrokerId, limits};
-use crate::wire::api::{ApiKey, Request};
+use crate::wire::api::{ApiKey, ApiRequest};
 use crate::wire::codec::{DecodeError, Reader, Wire};
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
 
@@ -139,7 +139,7 @@ impl PeerConnection {
     }
 
     /// Asks something and waits for the answer, for ever if need be: the caller has the deadline.
-    pub async fn call<R: Request>(&self, version: i16, request: &R) -> Result<R::Response, PeerError> {
+    pub async fn call<R: ApiRequest>(&self, version: i16, request: &R) -> Result<R::Response, PeerError> {
         let (sender, answer) = oneshot::channel();
         let correlation = self.correlation();
         match &mut *self.shared.waiting() {
@@ -156,7 +156,7 @@ impl PeerConnection {
     }
 
     /// Sends something that is not answered; it is dropped where too much waits already.
-    pub fn post<R: Request>(&self, version: i16, request: &R) -> Result<(), PeerError> {
+    pub fn post<R: ApiRequest>(&self, version: i16, request: &R) -> Result<(), PeerError> {
         let outgoing = Outgoing { frame: frame(self.correlation(), version, request), at: Instant::now(), asks: None };
         self.outgoing.try_send(outgoing).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => PeerError::Busy(self.peer),
@@ -210,8 +210,8 @@ pub fn watch_for_silence(stream: &TcpStream) -> nix::Result<()> {
     setsockopt(stream, sockopt::KeepAlive, &true)
 }
 
-fn frame<R: Request>(correlation_id: i32, version: i16, request: &R) -> Vec<u8> {
-    let header = RequestHeader { key: R::KEY.number(), version, correlation_id, client_id: None };
+fn frame<R: ApiRequest>(correlation_id: i32, version: i16, request: &R) -> Vec<u8> {
+    let header = RequestHeader { key: R::API.number(), version, correlation_id, client_id: None };
     let written = encode_request(&header, request);
     assert!(written.gaps.is_empty(), "nodes send each other no foreign bytes in requests");
     let mut frame = Vec::with_capacity(4 + written.bytes.len());

@@ -61,13 +61,22 @@ pub mod k68_consumer_group_heartbeat;
 pub mod k69_consumer_group_describe;
 pub mod k74_list_config_resources;
 pub mod k75_describe_topic_partitions;
+pub mod k76_share_group_heartbeat;
+pub mod k77_share_group_describe;
+pub mod k78_share_fetch;
+pub mod k79_share_acknowledge;
 pub mod k80_add_raft_voter;
 pub mod k81_remove_raft_voter;
+pub mod k90_describe_share_group_offsets;
+pub mod k91_alter_share_group_offsets;
+pub mod k92_delete_share_group_offsets;
 
 pub mod k30000_raft;
 pub mod k30001_control;
 pub mod k30002_forward;
 pub mod k30003_faults;
+#[doc(hidden)]
+pub mod k30004_share_state;
 
 /// A request, and which answer it gets.
 pub trait Request: Wire + Default + 'static {
@@ -83,15 +92,100 @@ pub trait Request: Wire + Default + 'static {
     }
 }
 
+/// A request of any [`Api`]. Every [`Request`] implements it, so generic code should use this bound.
+pub trait ApiRequest: Wire + Default + 'static {
+    /// The API that it belongs to.
+    const API: Api;
+    /// The type of its response.
+    type Response: Wire + Default;
+
+    /// Returns a feature that the request uses and `version` cannot express. See [`Request::beyond`].
+    fn unsupported_feature(&self, _version: i16) -> Option<&'static str> {
+        None
+    }
+}
+
+impl<R: Request> ApiRequest for R {
+    const API: Api = R::KEY.api();
+    type Response = <R as Request>::Response;
+
+    fn unsupported_feature(&self, version: i16) -> Option<&'static str> {
+        self.beyond(version)
+    }
+}
+
 /// `KEY Name module Request Response FIRST..=LAST flexible FROM;` with the versions that Kafka 4.3 decodes; with `beyond` at its end, the
 /// module has the function of that name for [`Request::beyond`]. `inside` are our own, which nodes of a cluster ask each other and no client
-/// ever sees; they have one version, a flexible one.
+/// ever sees; they have one version, a flexible one. New APIs go in `added`, because [`ApiKey`] is exhaustive and cannot grow.
+/// All their versions are flexible.
 macro_rules! apis {
     (
         $($key:literal $name:ident $module:ident $request:ident $response:ident $min:literal..=$max:literal flexible $flexible:tt $($beyond:ident)?;)*
         inside { $($own_key:literal $own_name:ident $own_module:ident $own_request:ident $own_response:ident;)* }
+        added { $($new_key:literal $new_name:ident $new_module:ident $new_request:ident $new_response:ident
+            $new_min:literal..=$new_max:literal $($new_beyond:ident)?;)* }
     ) => {
         /// An API that klog can encode and decode.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[repr(i16)]
+        #[non_exhaustive]
+        pub enum Api { $($name = $key,)* $($own_name = $own_key,)* $($new_name = $new_key),* }
+
+        impl Api {
+            /// Kafka's name of the API.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Api::$name => stringify!($name),)*
+                    $(Api::$own_name => stringify!($own_name),)*
+                    $(Api::$new_name => stringify!($new_name)),*
+                }
+            }
+
+            /// The first and last version that can be encoded and decoded.
+            pub fn versions(self) -> (i16, i16) {
+                match self { $(Api::$name => ($min, $max),)* $(Api::$new_name => ($new_min, $new_max),)* _ => (0, 0) }
+            }
+
+            fn flexible_from(self) -> i16 {
+                match self { $(Api::$name => apis!(@flexible $flexible),)* _ => 0 }
+            }
+
+            /// Decodes a request body and encodes it again, without any trailing bytes.
+            pub fn reencode_request(self, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
+                match self {
+                    $(Api::$name => reencode::<$module::$request>(self, version, body),)*
+                    $(Api::$own_name => reencode::<$own_module::$own_request>(self, version, body),)*
+                    $(Api::$new_name => reencode::<$new_module::$new_request>(self, version, body)),*
+                }
+            }
+
+            /// Decodes a response body and encodes it again.
+            pub fn reencode_response(self, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
+                match self {
+                    $(Api::$name => reencode::<$module::$response>(self, version, body),)*
+                    $(Api::$own_name => reencode::<$own_module::$own_response>(self, version, body),)*
+                    $(Api::$new_name => reencode::<$new_module::$new_response>(self, version, body)),*
+                }
+            }
+        }
+
+        impl TryFrom<i16> for Api {
+            type Error = UnknownApiKey;
+            fn try_from(key: i16) -> Result<Self, UnknownApiKey> {
+                match key {
+                    $($new_key => Ok(Api::$new_name),)*
+                    _ => ApiKey::try_from(key).map(ApiKey::api),
+                }
+            }
+        }
+
+        $(impl ApiRequest for $new_module::$new_request {
+            const API: Api = Api::$new_name;
+            type Response = $new_module::$new_response;
+            $(fn unsupported_feature(&self, version: i16) -> Option<&'static str> { $new_module::$new_beyond(self, version) })?
+        })*
+
+        /// The APIs of klog 0.1.0. [`Api`] also has the later ones.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         pub enum ApiKey { $($name = $key,)* $($own_name = $own_key),* }
@@ -102,16 +196,17 @@ macro_rules! apis {
 
             /// Kafka's name of the API.
             pub fn name(self) -> &'static str {
-                match self { $(ApiKey::$name => stringify!($name),)* $(ApiKey::$own_name => stringify!($own_name)),* }
+                self.api().name()
             }
 
             /// The versions that can be encoded and decoded, first and last.
             pub fn versions(self) -> (i16, i16) {
-                match self { $(ApiKey::$name => ($min, $max),)* $(ApiKey::$own_name => (0, 0)),* }
+                self.api().versions()
             }
 
-            fn flexible_from(self) -> i16 {
-                match self { $(ApiKey::$name => apis!(@flexible $flexible),)* $(ApiKey::$own_name => 0),* }
+            /// The same API as an [`Api`].
+            pub const fn api(self) -> Api {
+                match self { $(ApiKey::$name => Api::$name,)* $(ApiKey::$own_name => Api::$own_name),* }
             }
         }
 
@@ -139,40 +234,31 @@ macro_rules! apis {
         /// Sets every message beside that of the `kafka-protocol` crate.
         #[cfg(test)]
         pub(super) fn beside_the_oracle(compared: &mut super::tests::Compared) {
-            $(
-                compared.message::<$module::$request, kafka_protocol::messages::$request>(ApiKey::$name, "request");
-                compared.message::<$module::$response, kafka_protocol::messages::$response>(ApiKey::$name, "response");
-            )*
+            $(apis!(@compare $name compared $module $request $response);)*
+            $(apis!(@compare $new_name compared $new_module $new_request $new_response);)*
         }
 
         /// Samples of every message in every version, with what encoding makes of them.
         #[cfg(test)]
         pub(super) fn for_every_sample(dice: &mut super::sample::Dice, each: &mut super::tests::EachSample<'_>) {
             $(
-                super::tests::samples::<$module::$request>(ApiKey::$name, "request", dice, each);
-                super::tests::samples::<$module::$response>(ApiKey::$name, "response", dice, each);
+                super::tests::samples::<$module::$request>(Api::$name, "request", dice, each);
+                super::tests::samples::<$module::$response>(Api::$name, "response", dice, each);
             )*
             $(
-                super::tests::samples::<$own_module::$own_request>(ApiKey::$own_name, "request", dice, each);
-                super::tests::samples::<$own_module::$own_response>(ApiKey::$own_name, "response", dice, each);
+                super::tests::samples::<$new_module::$new_request>(Api::$new_name, "request", dice, each);
+                super::tests::samples::<$new_module::$new_response>(Api::$new_name, "response", dice, each);
+            )*
+            $(
+                super::tests::samples::<$own_module::$own_request>(Api::$own_name, "request", dice, each);
+                super::tests::samples::<$own_module::$own_response>(Api::$own_name, "response", dice, each);
             )*
         }
-
-        /// Decodes a request body and encodes it again: what every codec test asks for. Bytes after the body are left out.
-        pub fn reencode_request(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
-            match api {
-                $(ApiKey::$name => reencode::<$module::$request>(api, version, body),)*
-                $(ApiKey::$own_name => reencode::<$own_module::$own_request>(api, version, body)),*
-            }
-        }
-
-        /// Decodes a response body and encodes it again.
-        pub fn reencode_response(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
-            match api {
-                $(ApiKey::$name => reencode::<$module::$response>(api, version, body),)*
-                $(ApiKey::$own_name => reencode::<$own_module::$own_response>(api, version, body)),*
-            }
-        }
+    };
+    (@compare ShareState $($not_in_kafka:ident)*) => {};
+    (@compare $name:ident $compared:ident $module:ident $request:ident $response:ident) => {
+        $compared.message::<$module::$request, kafka_protocol::messages::$request>(Api::$name, "request");
+        $compared.message::<$module::$response, kafka_protocol::messages::$response>(Api::$name, "response");
     };
     (@flexible never) => { i16::MAX };
     (@flexible $from:literal) => { $from };
@@ -242,6 +328,16 @@ apis! {
         30002 Forward k30002_forward ForwardRequest ForwardResponse;
         30003 Faults k30003_faults FaultsRequest FaultsResponse;
     }
+    added {
+        76 ShareGroupHeartbeat k76_share_group_heartbeat ShareGroupHeartbeatRequest ShareGroupHeartbeatResponse 1..=1;
+        77 ShareGroupDescribe k77_share_group_describe ShareGroupDescribeRequest ShareGroupDescribeResponse 1..=1;
+        78 ShareFetch k78_share_fetch ShareFetchRequest ShareFetchResponse 1..=2 beyond;
+        79 ShareAcknowledge k79_share_acknowledge ShareAcknowledgeRequest ShareAcknowledgeResponse 1..=2 beyond;
+        90 DescribeShareGroupOffsets k90_describe_share_group_offsets DescribeShareGroupOffsetsRequest DescribeShareGroupOffsetsResponse 0..=1;
+        91 AlterShareGroupOffsets k91_alter_share_group_offsets AlterShareGroupOffsetsRequest AlterShareGroupOffsetsResponse 0..=0;
+        92 DeleteShareGroupOffsets k92_delete_share_group_offsets DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse 0..=0;
+        30004 ShareState k30004_share_state ShareStateRequest ShareStateResponse 0..=0;
+    }
 }
 
 /// A key that klog has no messages for.
@@ -250,6 +346,29 @@ apis! {
 pub struct UnknownApiKey(pub i16);
 
 impl ApiKey {
+    /// The number on the wire.
+    pub fn number(self) -> i16 {
+        self as i16
+    }
+
+    /// How that version is encoded.
+    pub fn version(self, number: i16) -> Version {
+        self.api().version(number)
+    }
+
+    /// That version, if it is one that can be encoded and decoded.
+    pub fn checked_version(self, number: i16) -> Result<Version, DecodeError> {
+        self.api().checked_version(number)
+    }
+}
+
+impl From<ApiKey> for Api {
+    fn from(key: ApiKey) -> Api {
+        key.api()
+    }
+}
+
+impl Api {
     /// The number on the wire.
     pub fn number(self) -> i16 {
         self as i16
@@ -270,7 +389,17 @@ impl ApiKey {
     }
 }
 
-fn reencode<T: Wire>(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
+/// [`Api::reencode_request`] for an [`ApiKey`].
+pub fn reencode_request(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
+    api.api().reencode_request(version, body)
+}
+
+/// [`Api::reencode_response`] for an [`ApiKey`].
+pub fn reencode_response(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
+    api.api().reencode_response(version, body)
+}
+
+fn reencode<T: Wire>(api: Api, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
     let v = api.checked_version(version)?;
     let mut out = Writer::default();
     T::get(v, &mut Reader::new(body))?.put(v, &mut out);
