@@ -7,11 +7,14 @@ pub mod cluster;
 pub mod config;
 pub mod controller;
 pub mod group;
+mod http;
 pub mod inspect;
 pub mod log;
 pub mod os;
 mod partition;
 pub mod raft;
+#[doc(hidden)]
+pub mod registry;
 pub mod replica;
 #[doc(hidden)]
 pub mod schema;

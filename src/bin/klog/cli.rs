@@ -16,6 +16,7 @@ mod mirror;
 mod other;
 pub mod pages;
 mod produce;
+mod schema;
 mod serve;
 mod top;
 mod topic;
@@ -56,6 +57,7 @@ pub const VERBS: &[Verb] = &[
     topic::VERB,
     group::VERB,
     txn::VERB,
+    schema::VERB,
     cluster::VERB,
     top::VERB,
     config::CONFIG,
@@ -371,7 +373,9 @@ pub fn aim_at(text: &str) -> (&str, Aim) {
     let aim = match (text[..end].split(' ').next(), found) {
         (Some("cluster"), Some(verb)) if verb.flags.iter().any(|flag| flag.long == "name") => Aim::Local,
         (Some("cluster"), Some(verb)) if ["elect", "info", "quorum"].contains(&verb.name) => Aim::Brokers,
-        (Some("produce" | "consume" | "topic" | "group" | "txn" | "top" | "config" | "user" | "quota" | "acl"), _) => Aim::Brokers,
+        (Some("produce" | "consume" | "topic" | "group" | "txn" | "schema" | "top" | "config" | "user" | "quota" | "acl"), _) => {
+            Aim::Brokers
+        }
         _ => Aim::Nobody,
     };
     (&text[..end], aim)

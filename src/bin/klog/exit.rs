@@ -4,6 +4,7 @@
 
 pub mod advice;
 pub mod cluster;
+mod registry;
 pub mod rights;
 mod toolkit;
 
@@ -116,6 +117,9 @@ pub fn explain(error: &anyhow::Error) -> Failure {
         }
         if let Some(error) = cause.downcast_ref::<ClientError>() {
             return of_client(error, message);
+        }
+        if let Some(error) = cause.downcast_ref() {
+            return registry::failure(error, message);
         }
         if let Some(error) = cause.downcast_ref::<ConfigError>() {
             return of_property(error, message);

@@ -4,6 +4,7 @@
 
 pub mod client_file;
 pub mod profiles;
+pub mod registry;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -387,10 +388,11 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
         file.properties.iter().map(|(key, _)| key.as_str()).chain(typed_properties(matches).map(|(key, _)| key)).collect();
     let of_profile = profile.map(|profile| file.leaves(profile, talk)).unwrap_or_default();
     for (key, value) in of_profile.iter().filter(|(key, _)| !later.iter().any(|later| client_file::replaces(later, key))) {
-        client.set(key, value).with_context(|| format!("invalid profile in {}", profiles::path().unwrap_or_default().display()))?;
+        set_property(&mut client, key, value)
+            .with_context(|| format!("invalid profile in {}", profiles::path().unwrap_or_default().display()))?;
     }
     for (key, value) in &file.properties {
-        client.set(key, value).with_context(|| file.path.clone())?;
+        set_property(&mut client, key, value).with_context(|| file.path.clone())?;
     }
     // Neither takes back the protocol that brokers are written with, here or in their profile.
     let in_profile = profile.filter(|profile| is_of(&named.brokers, profile)).map_or("", |profile| &profile.brokers);
@@ -405,7 +407,7 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
         let Some((key, value)) = property.split_once('=').map(in_kafkas_words) else {
             return Err(Failure::usage(format!("invalid -X '{}': expected KEY=VALUE", klog::types::shown_key(property))).into());
         };
-        client.set(key, value)?;
+        set_property(&mut client, key, value)?;
     }
     let lacks_user = client.security.username.is_empty() && client.security.mechanism != Some(LoginMechanism::OAuthBearer);
     if let Some(user) = generated_user.filter(|_| lacks_user) {
@@ -431,6 +433,11 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
         talk.note(format!("broker certificates are not verified: {VERIFIES}=false"));
     }
     Ok(Target { client, named, talk })
+}
+
+/// Skips the properties of the schema registry, so that they cannot fail a subcommand that does not use it.
+fn set_property(client: &mut ClientConfig, key: &str, value: &str) -> Result<(), klog::client::ConfigError> {
+    if registry::is_property(key) { Ok(()) } else { client.set(key, value) }
 }
 
 /// `host:port` of `SASL_SSL://host:port`.

@@ -11,6 +11,7 @@ pub mod mirror;
 pub mod produce;
 pub mod profile;
 pub mod quota;
+pub mod schema;
 pub mod serve;
 pub mod settings;
 pub mod top;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::ArgMatches;
 use klog::client::PROPERTIES;
+use klog::registry::{RegistryConfig, RegistryProperty};
 use serde_json::json;
 
 use crate::exit::advice::word;
@@ -21,10 +22,9 @@ pub fn list(_matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "profiles", &["profile", "brokers", "properties", "current"]);
     for (name, profile) in &file.profiles {
         let current = file.current.as_ref() == Some(name);
-        // One that is not known may be a password's, mistyped.
-        let is_secret = |key: &str| PROPERTIES.iter().find(|property| property.key == key).is_none_or(|property| property.is_secret());
-        let shown =
-            |(key, value): (&String, &String)| (klog::types::shown_key(key), if is_secret(key) { "…".to_owned() } else { value.clone() });
+        let shown = |(key, value): (&String, &String)| {
+            (klog::types::shown_key(key), if is_secret(key, value) { "…".to_owned() } else { value.clone() })
+        };
         let shown: BTreeMap<String, String> = profile.properties.iter().map(shown).collect();
         let properties: Vec<String> = shown.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let row = vec![
@@ -38,12 +38,20 @@ pub fn list(_matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     report.finish()
 }
 
+/// An unknown key may be a mistyped password property, and a registry URL may contain a password.
+fn is_secret(key: &str, value: &str) -> bool {
+    match RegistryProperty::find(key) {
+        Some(property) => property.is_secret || value.contains('@'),
+        None => PROPERTIES.iter().find(|property| property.key == key).is_none_or(|property| property.is_secret()),
+    }
+}
+
 /// Lists what can be set.
 pub fn properties(_matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let mut report = Report::new(talk, "properties", &["property", "takes"]);
-    for property in PROPERTIES {
-        let row = vec![property.key.to_owned(), property.expects.to_owned()];
-        report.add(row, json!({ "name": property.key, "takes": property.expects }));
+    let of_registry = RegistryProperty::all().map(|property| (property.key, property.expects));
+    for (key, expects) in PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects)).chain(of_registry) {
+        report.add(vec![key.clone(), expects.to_owned()], json!({ "name": key, "takes": expects }));
     }
     report.finish()
 }
@@ -61,6 +69,16 @@ pub fn set(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         .flat_map(|(key, value)| oauth_module(key, value).unwrap_or_else(|| vec![(key, value.to_owned())]));
     let mut properties = Vec::new();
     for (key, value) in given.properties.iter().map(|(key, value)| (key.as_str(), value.clone())).chain(typed) {
+        if let Some(property) = RegistryProperty::find(key) {
+            match RegistryConfig::default().set(key, &value) {
+                Ok(()) if property.is_file => properties.push((property.key, std::path::absolute(value.trim())?.display().to_string())),
+                Ok(()) => properties.push((property.key, value)),
+                Err(error) if crate::flags::property(matches, key).is_some() => return Err(error.into()),
+                // The file is still good for the brokers.
+                Err(error) => talk.note(format!("{}: ignored: {error}", given.path)),
+            }
+            continue;
+        }
         // A profile that no verb could use is refused when it is made.
         probe.set(key, &value)?;
         // Verbs are typed in any folder.

@@ -50,6 +50,7 @@ const NEEDS: &[Needs] = {
         (&["user", "acl"], &[(Cluster, "alter")], ""),
         (&["config get", "config describe", "quota list"], &[(Cluster, "describe-configs")], ""),
         (&["config", "quota"], &[(Cluster, "alter-configs")], ""),
+        (&["schema serve"], &[(Topic, "create read write describe-configs"), (Txn, "write")], ""),
         (&["bench"], &[(Topic, "read write")], "; without -t, the temporary topic also needs 'create delete'"),
     ]
 };

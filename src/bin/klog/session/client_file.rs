@@ -2,10 +2,12 @@
 //! kcat's configuration. Owns which of them count here; must never know what a verb does with them.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use anyhow::Context;
 use clap::ArgMatches;
 use klog::client::{ClientConfig, ConfigError, oauth_module_properties};
+use klog::registry::URL_PROPERTY;
 use klog::toolkit::properties::providers::Providers;
 use klog::toolkit::properties::{self, Property};
 use klog::types::shown_key;
@@ -14,6 +16,7 @@ use crate::exit::Failure;
 use crate::flags::{in_kafkas_words, typed_properties};
 use crate::output::Talk;
 use crate::session::profiles::Profile;
+use crate::session::registry;
 
 /// The property that names brokers.
 pub const BROKERS: &str = "bootstrap.servers";
@@ -81,10 +84,10 @@ impl ClientFile {
     /// Reads the one that was typed, and says what of it does not count. Without one there are no properties.
     pub fn read(matches: &ArgMatches, talk: Talk) -> anyhow::Result<ClientFile> {
         let Some(path) = typed(matches) else { return Ok(ClientFile::default()) };
-        let mut entries: Vec<Property> = properties::read(path).with_context(|| path.to_owned())?.into_iter().map(renamed).collect();
+        let mut entries: Vec<Property> = read_once(path).with_context(|| path.to_owned())?.iter().map(renamed).collect();
         let typed: Vec<&str> = typed_properties(matches).map(|(key, _)| key).collect();
         // What -X says may be there because the file's value is of no use here.
-        let counts = |entry: &Property| !typed.iter().any(|key| replaces(key, &entry.key));
+        let counts = |entry: &Property| registry::is_property(&entry.key) || !typed.iter().any(|key| replaces(key, &entry.key));
         let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
         let providers = Providers::take_from(&mut entries);
         let mut unresolved = Vec::new();
@@ -136,6 +139,10 @@ impl ClientFile {
             ));
             left.retain(|key, _| !key.starts_with("sasl.oauthbearer.") && !key.starts_with("https."));
         }
+        let url = self.properties.iter().rfind(|(key, _)| key == URL_PROPERTY).map(|(_, url)| url);
+        if url.zip(left.get(URL_PROPERTY)).is_some_and(|(ours, its)| ours != its) {
+            left.retain(|key, _| !registry::is_property(key));
+        }
         left
     }
 
@@ -149,9 +156,15 @@ fn is_binding(key: &str) -> bool {
     BINDING.iter().any(|begin| key.starts_with(begin))
 }
 
-fn renamed(Property { line, key, value }: Property) -> Property {
-    let (key, value) = in_kafkas_words((&key, &value));
-    Property { line, key: key.to_owned(), value: value.to_owned() }
+/// A command has one file, which may be a pipe. Both the Kafka client and the registry client need it.
+fn read_once(path: &str) -> std::io::Result<&'static Vec<Property>> {
+    static ENTRIES: OnceLock<Vec<Property>> = OnceLock::new();
+    ENTRIES.get().map_or_else(|| properties::read(path).map(|entries| ENTRIES.get_or_init(|| entries)), Ok)
+}
+
+fn renamed(Property { line, key, value }: &Property) -> Property {
+    let (key, value) = in_kafkas_words((key, value));
+    Property { line: *line, key: key.to_owned(), value: value.to_owned() }
 }
 
 /// What `probe` has taken of an entry; nothing where that is passed over. `codec` is the file's.
@@ -169,7 +182,7 @@ fn value_of(Property { key, value, .. }: &Property, codec: &str, probe: &mut Cli
     let small = value.to_ascii_lowercase();
     match probe.set(key, value) {
         Ok(()) => Ok(Some(value.clone())),
-        Err(ConfigError::Unknown { .. }) => Ok(None),
+        Err(ConfigError::Unknown { .. }) => Ok(registry::is_property(key).then(|| value.clone())),
         Err(ConfigError::BadValue { .. }) if !key.ends_with(".location") && !key.starts_with("sasl.") && probe.set(key, &small).is_ok() => {
             Ok(Some(small))
         }

@@ -1,0 +1,32 @@
+//! Maps schema registry errors to failure codes and hints.
+
+use klog::registry::RegistryError;
+
+use super::Failure;
+
+const CHECK_URL: &str = "check the registry URL; -v shows where it is configured";
+
+pub fn failure(error: &RegistryError, message: String) -> Failure {
+    let failed = |code| Failure::failed(code, message);
+    match error {
+        RegistryError::Unreachable { reason, .. } => failed("registry_unreachable").hint(if reason.contains("peer certificate") {
+            "the host name must match the certificate; set its CA with -X schema.registry.ssl.ca.location=FILE"
+        } else if reason.contains("fatal alert") {
+            "the registry may require a client certificate: set -X schema.registry.ssl.keystore.location=FILE"
+        } else {
+            CHECK_URL
+        }),
+        RegistryError::Rejected { status: 401, .. } => failed("registry_unauthorized")
+            .hint("set KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD, or the property basic.auth.user.info or bearer.auth.token"),
+        RegistryError::Rejected { status: 403, .. } => failed("registry_forbidden"),
+        RegistryError::Rejected { status: 409, .. } => {
+            failed("incompatible_schema").hint("change the schema, or the subject's level with 'klog schema compatibility'")
+        }
+        RegistryError::Rejected { code: 40401, .. } => failed("unknown_subject").hint("see 'klog schema list'"),
+        RegistryError::Rejected { code: 40402, .. } => failed("unknown_version").hint("see 'klog schema list SUBJECT'"),
+        RegistryError::Rejected { code: 40403, .. } => failed("unknown_schema"),
+        RegistryError::Rejected { code: 42201, .. } | RegistryError::Schema(_) => failed("invalid_schema"),
+        RegistryError::Rejected { code: 300..=399 | 404, .. } | RegistryError::Malformed { .. } => failed("registry_error").hint(CHECK_URL),
+        _ => failed("registry_error"),
+    }
+}

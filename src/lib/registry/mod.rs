@@ -1,0 +1,12 @@
+//! A client and a server for the REST API of Confluent Schema Registry. `README.md` has the design notes.
+
+mod client;
+mod config;
+mod model;
+mod references;
+mod server;
+
+pub use client::{RegistryClient, RegistryError};
+pub use config::{RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY};
+pub use model::{COMPATIBILITY_LEVELS, Guid, Reference, SchemaText, SubjectVersion, Version};
+pub use server::{RegistryServer, RegistryServerConfig, RegistryStartError};

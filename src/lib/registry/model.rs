@@ -1,0 +1,180 @@
+//! The entities of the registry API and their JSON form.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde_json::{Value, json};
+
+use crate::schema::SchemaType;
+
+/// The media type of requests and responses.
+pub(super) const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+
+/// The names of the compatibility levels.
+pub const COMPATIBILITY_LEVELS: [&str; 7] =
+    ["NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"];
+
+/// An unparsed schema.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SchemaText {
+    /// The schema language.
+    pub schema_type: SchemaType,
+    /// The source text.
+    pub schema: String,
+    /// The direct references.
+    pub references: Vec<Reference>,
+}
+
+/// A schema's dependency on a registered schema.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Reference {
+    /// The Avro full name, the Protobuf import path, or the URI of a `$ref`.
+    pub name: String,
+    /// The subject of the referenced schema.
+    pub subject: String,
+    /// Its version. In a request, -1 is the latest.
+    pub version: i32,
+}
+
+/// One version of a subject.
+#[derive(Clone, Debug)]
+pub struct SubjectVersion {
+    /// The subject.
+    pub subject: String,
+    /// The version, from 1.
+    pub version: i32,
+    /// The schema id.
+    pub id: i32,
+    /// The schema GUID. Older registries have none.
+    pub guid: Option<Guid>,
+    /// Whether the version is soft-deleted.
+    pub deleted: bool,
+    /// The schema.
+    pub text: SchemaText,
+}
+
+/// A schema identifier that is derived from the schema's content, written as a UUID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Guid(pub [u8; 16]);
+
+/// Selects a version of a subject.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Version {
+    /// The highest version that is not deleted.
+    Latest,
+    /// This version.
+    Number(i32),
+}
+
+impl SchemaText {
+    /// Reads `schema`, `schemaType` and `references`. A null is the same as a missing field.
+    pub(super) fn from_json(object: &Value) -> Result<SchemaText, String> {
+        let schema_type = match &object["schemaType"] {
+            name if name.is_null() || name == "" => SchemaType::Avro,
+            name => (name.as_str().and_then(SchemaType::from_name))
+                .ok_or_else(|| format!("unknown schemaType {name}: expected AVRO, PROTOBUF or JSON"))?,
+        };
+        let reference = |item: &Value| {
+            Ok(Reference { name: string(item, "name")?, subject: string(item, "subject")?, version: integer(item, "version")? })
+        };
+        let references = match &object["references"] {
+            Value::Null => Vec::new(),
+            Value::Array(items) => {
+                items.iter().map(reference).collect::<Result<_, String>>().map_err(|why| format!("references: {why}"))?
+            }
+            _ => return Err("'references' must be an array".to_owned()),
+        };
+        Ok(SchemaText { schema_type, schema: string(object, "schema")?, references })
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let mut object = json!({ "schemaType": self.schema_type.name(), "schema": self.schema });
+        if !self.references.is_empty() {
+            object["references"] = self.references.iter().map(Reference::to_json).collect();
+        }
+        object
+    }
+}
+
+impl Reference {
+    /// Returns the reference as the API writes it.
+    pub fn to_json(&self) -> Value {
+        json!({ "name": self.name, "subject": self.subject, "version": self.version })
+    }
+}
+
+impl SubjectVersion {
+    pub(super) fn from_json(object: &Value) -> Result<SubjectVersion, String> {
+        Ok(SubjectVersion {
+            subject: string(object, "subject")?,
+            version: integer(object, "version")?,
+            id: integer(object, "id")?,
+            guid: object["guid"].as_str().and_then(|text| text.parse().ok()),
+            deleted: object["deleted"] == true,
+            text: SchemaText::from_json(object)?,
+        })
+    }
+}
+
+impl fmt::Display for Guid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hex = format!("{:032x}", u128::from_be_bytes(self.0));
+        write!(f, "{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
+    }
+}
+
+impl FromStr for Guid {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Guid, String> {
+        let hex = text.replace('-', "");
+        let number = u128::from_str_radix(&hex, 16).ok().filter(|_| hex.len() == 32 && !hex.starts_with('+'));
+        number.map(|number| Guid(number.to_be_bytes())).ok_or_else(|| format!("invalid GUID '{text}': expected a UUID"))
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Version::Latest => f.write_str("latest"),
+            Version::Number(number) => number.fmt(f),
+        }
+    }
+}
+
+impl FromStr for Version {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Version, String> {
+        match text.parse() {
+            Ok(number @ 1..) => Ok(Version::Number(number)),
+            _ if text == "-1" || text.eq_ignore_ascii_case("latest") => Ok(Version::Latest),
+            _ => Err(format!("invalid version '{text}': expected 1 to 2147483647, or 'latest'")),
+        }
+    }
+}
+
+/// The context of subjects that name none. Each context has its own schema ids.
+pub(super) const DEFAULT_CONTEXT: &str = ".";
+
+/// Splits `:.context:name` into `.context` and `name`.
+pub(super) fn split_context(subject: &str) -> (&str, &str) {
+    match subject.strip_prefix(':').filter(|rest| rest.starts_with('.')) {
+        Some(rest) => rest.split_once(':').unwrap_or((rest, "")),
+        None => (DEFAULT_CONTEXT, subject),
+    }
+}
+
+/// Returns the canonical name of `subject`, which is in `context` unless it names its own.
+pub(super) fn qualify(context: &str, subject: &str) -> String {
+    let (context, name) = if subject.starts_with(":.") { split_context(subject) } else { (context, subject) };
+    if context == DEFAULT_CONTEXT { name.to_owned() } else { format!(":{context}:{name}") }
+}
+
+pub(super) fn string(object: &Value, field: &str) -> Result<String, String> {
+    object[field].as_str().map(str::to_owned).ok_or_else(|| format!("'{field}' must be a string"))
+}
+
+pub(super) fn integer(object: &Value, field: &str) -> Result<i32, String> {
+    object[field].as_i64().and_then(|number| number.try_into().ok()).ok_or_else(|| format!("'{field}' must be a 32-bit integer"))
+}

@@ -1,0 +1,155 @@
+//! The registry server: creates or validates its topic, loads it and serves the API.
+
+mod auth;
+mod delete;
+mod error;
+mod read;
+mod record;
+mod register;
+mod request;
+mod routes;
+mod settings;
+mod state;
+mod store;
+mod writer;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::BoxFuture;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+use self::auth::Authenticator;
+use self::store::Store;
+use crate::client::{Acks, Client, ClientConfig, ClientError, ErrorCode, Isolation, NewTopic, OffsetReset, Password};
+use crate::types::{Offset, TopicName};
+
+/// Keeps one attempt short enough for a write to be retried within its own timeout.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+const START_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The configuration of a [`RegistryServer`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RegistryServerConfig {
+    /// The connection to the brokers.
+    pub client: ClientConfig,
+    /// The topic that holds the state.
+    pub topic: TopicName,
+    /// The replication factor if the topic is created. Default: the number of brokers, at most 3.
+    pub replicas: Option<i16>,
+    /// How long to wait for the brokers at startup.
+    pub start_timeout: Duration,
+    /// Whether HTTP clients must authenticate. Default: if `client` does.
+    pub requires_auth: bool,
+    /// `USER:PASSWORD` pairs that are accepted in addition to the brokers' SASL users.
+    pub users: Vec<Password>,
+}
+
+/// Why a registry did not start.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RegistryStartError {
+    /// A request to the brokers failed.
+    #[error("{0}")]
+    Client(#[from] ClientError),
+    /// The topic is unsuitable or unreadable.
+    #[error("{0}")]
+    Topic(String),
+}
+
+/// A registry that has loaded its topic.
+pub struct RegistryServer {
+    store: Arc<Store>,
+    authenticator: Option<Authenticator>,
+    /// Follows the topic until it is dropped.
+    reader: JoinSet<()>,
+}
+
+impl RegistryServerConfig {
+    /// Returns the defaults for these brokers.
+    pub fn new(client: ClientConfig) -> RegistryServerConfig {
+        let requires_auth = client.security.login || (client.security.tls && client.security.own.source.is_some());
+        let topic = TopicName::new("_schemas").expect("the name is valid");
+        RegistryServerConfig { start_timeout: client.api_timeout, client, topic, replicas: None, requires_auth, users: Vec::new() }
+    }
+}
+
+impl RegistryServer {
+    /// Waits for the brokers, creates the topic if it is missing and reads it to its end.
+    pub fn load(config: RegistryServerConfig) -> BoxFuture<'static, Result<RegistryServer, RegistryStartError>> {
+        Box::pin(async move {
+            let (started, mut has_warned) = (Instant::now(), false);
+            let may_pass = |error: &ClientError| error.is_retriable() || error.code() == Some(ErrorCode::InvalidReplicationFactor);
+            let (store, end) = loop {
+                match open(&config).await {
+                    Err(RegistryStartError::Client(error)) if may_pass(&error) && started.elapsed() < config.start_timeout => {
+                        if !std::mem::replace(&mut has_warned, true) {
+                            tracing::warn!(target: "klog::registry", "the schema registry is waiting for the brokers: {error}");
+                        }
+                        tokio::time::sleep(START_BACKOFF).await;
+                    }
+                    opened => break opened?,
+                }
+            };
+            let (store, mut reader) = (Arc::new(store), JoinSet::new());
+            reader.spawn(Arc::clone(&store).follow());
+            store.reach(end).await.map_err(|error| RegistryStartError::Topic(error.message))?;
+            let authenticator = config.requires_auth.then(|| Authenticator::new(&config.users, store.client.config().clone()));
+            Ok(RegistryServer { store, authenticator, reader })
+        })
+    }
+
+    /// Serves the API until `stop` completes.
+    pub fn serve(self, listener: TcpListener, stop: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
+        let is_loopback = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
+        Box::pin(async move {
+            crate::http::serve(listener, routes::router(self.store, self.authenticator, is_loopback), stop).await;
+            drop(self.reader);
+        })
+    }
+}
+
+async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), RegistryStartError> {
+    let (client, name) = (Client::connect(store_config(config.client.clone())).await?, &config.topic);
+    let topic = match client.topic_now(name, false).await {
+        Err(ClientError::UnknownTopic { .. }) => {
+            create_topic(&client, config).await?;
+            client.topic_made(name, 1).await?
+        }
+        found => found?,
+    };
+    let [partition] = &topic.partitions[..] else {
+        return Err(RegistryStartError::Topic(format!("topic '{name}' must have one partition, but has {}", topic.partitions.len())));
+    };
+    let configs = client.admin().topic_configs(name.as_str()).await?;
+    if configs.iter().any(|entry| entry.name == "cleanup.policy" && entry.value.as_ref().is_some_and(|policy| policy.contains("delete"))) {
+        let fix = format!("klog topic config set {name} cleanup.policy=compact");
+        return Err(RegistryStartError::Topic(format!("retention would delete schemas from topic '{name}'; run '{fix}'")));
+    }
+    Ok(Store::open(client, topic.tp(partition)).await?)
+}
+
+async fn create_topic(client: &Client, config: &RegistryServerConfig) -> Result<(), ClientError> {
+    let replicas = config.replicas.unwrap_or(client.cluster().brokers.len().clamp(1, 3) as i16);
+    let configs = [("cleanup.policy", "compact"), ("unclean.leader.election.enable", "false")];
+    let configs = configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    let topic = NewTopic { name: config.topic.to_string(), partitions: Some(1), replicas: Some(replicas), configs, ..NewTopic::default() };
+    match client.admin().create_topics(&[topic], false).await?.pop() {
+        Some((_, Err(error))) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Overrides the properties on which the write protocol depends. A profile may have set them for other purposes.
+fn store_config(mut config: ClientConfig) -> ClientConfig {
+    let defaults = ClientConfig::default();
+    (config.producer, config.consumer, config.allow_auto_create) = (defaults.producer, defaults.consumer, false);
+    (config.producer.acks, config.producer.idempotence, config.producer.linger) = (Acks::All, true, Some(Duration::ZERO));
+    (config.consumer.isolation, config.consumer.offset_reset) = (Isolation::ReadCommitted, OffsetReset::None);
+    (config.api_timeout, config.leader_timeout) = (config.api_timeout.min(CALL_TIMEOUT), CALL_TIMEOUT);
+    (config.request_timeout, config.producer.delivery_timeout) = (CALL_TIMEOUT / 2, CALL_TIMEOUT);
+    config.retry_backoff = Duration::from_millis(10);
+    config
+}

@@ -1,0 +1,97 @@
+//! The input and output of handlers, which are pure functions of the state and a request.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::error::{ApiResult, Code};
+use super::record::{Record, Setting};
+use super::state::State;
+use crate::registry::model::{DEFAULT_CONTEXT, Version, qualify, split_context};
+
+const SUBJECT_BYTES_MAX: usize = 1024;
+
+/// It may run several times for one request, each time on a newer state.
+pub type Handler = fn(&State, &Request) -> ApiResult<Reply>;
+
+#[derive(Debug)]
+pub struct Request {
+    pub path: BTreeMap<String, String>,
+    pub query: Vec<(String, String)>,
+    /// An object for POST and PUT, otherwise null.
+    pub body: Value,
+}
+
+/// A successful response, to be sent once `records` are committed.
+#[derive(Debug)]
+pub struct Reply {
+    pub body: String,
+    pub records: Vec<Record>,
+}
+
+impl Reply {
+    pub fn json(body: impl Into<Value>) -> ApiResult<Reply> {
+        Reply::after(Vec::new(), body)
+    }
+
+    pub fn after(records: Vec<Record>, body: impl Into<Value>) -> ApiResult<Reply> {
+        Ok(Reply { body: body.into().to_string(), records })
+    }
+}
+
+impl Request {
+    /// A path parameter, or else a query parameter. Empty if there is neither.
+    pub fn param(&self, name: &str) -> &str {
+        let in_query = || self.query.iter().find(|(key, _)| key == name).map(|(_, value)| value);
+        self.path.get(name).or_else(in_query).map_or("", String::as_str)
+    }
+
+    pub fn flag(&self, name: &str) -> bool {
+        self.param(name).eq_ignore_ascii_case("true")
+    }
+
+    /// Puts `subject` into the context of a `/contexts/NAME` path prefix.
+    pub fn qualify(&self, subject: &str) -> String {
+        let name = self.path.get("context").map_or("", |name| name.trim_matches(':').trim_start_matches('.'));
+        qualify(&format!("{DEFAULT_CONTEXT}{name}"), subject)
+    }
+
+    /// The subject as given, a context, or empty for the global scope.
+    pub fn scope(&self) -> String {
+        self.qualify(self.param("subject"))
+    }
+
+    /// The subject, or the one that it is an alias of.
+    pub fn subject(&self, state: &State) -> String {
+        let scope = self.scope();
+        match state.setting(Setting::Config, &scope).and_then(|config| config["alias"].as_str()) {
+            Some(target) if !target.is_empty() => qualify(split_context(&scope).0, target),
+            _ => scope,
+        }
+    }
+
+    pub fn version(&self) -> ApiResult<Version> {
+        self.param("version").parse().map_err(|why: String| Code::InvalidVersion.with(why))
+    }
+
+    /// Responds with the part of `items` that `offset` and `limit` select. A negative limit is no limit.
+    pub fn page(&self, items: impl IntoIterator<Item: Into<Value>>) -> ApiResult<Reply> {
+        let (offset, limit) = (self.count("offset")?.unwrap_or(0), self.count("limit")?.filter(|limit| *limit > 0));
+        Reply::json(items.into_iter().skip(offset).take(limit.unwrap_or(usize::MAX)).collect::<Value>())
+    }
+
+    fn count(&self, name: &str) -> ApiResult<Option<usize>> {
+        match self.param(name) {
+            "" => Ok(None),
+            text => Ok(text.parse::<i64>().map_err(|_| Code::BadRequest.with(format!("'{name}' must be an integer")))?.try_into().ok()),
+        }
+    }
+}
+
+/// Checks a name before it is stored.
+pub fn check_subject(subject: &str) -> ApiResult<()> {
+    if subject.len() > SUBJECT_BYTES_MAX || subject.contains(char::is_control) {
+        return Err(Code::InvalidSubject.with(format!("a subject has at most {SUBJECT_BYTES_MAX} bytes and no control characters")));
+    }
+    Ok(())
+}
