@@ -25,7 +25,7 @@ use super::login::{Session, Tokens};
 use super::security;
 use crate::types::limits;
 use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use crate::wire::api::{ApiKey, Request};
+use crate::wire::api::{Api, ApiKey, ApiRequest};
 use crate::wire::codec::{Reader, Wire, Writer};
 use crate::wire::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
@@ -45,7 +45,7 @@ pub type ApiRanges = BTreeMap<ApiKey, (i16, i16)>;
 /// What a broker says of itself when a connection begins.
 #[derive(Debug, Default)]
 struct Offer {
-    ranges: ApiRanges,
+    ranges: BTreeMap<Api, (i16, i16)>,
     /// The cluster's features and their levels (KIP-584).
     features: BTreeMap<String, i16>,
 }
@@ -113,7 +113,7 @@ struct Outgoing {
 
 /// A request that is on its way; its answer is awaited with [`Connection::answer`].
 #[derive(Debug)]
-pub struct Pending<R: Request> {
+pub struct Pending<R: ApiRequest> {
     version: i16,
     asked: Asked,
     request: PhantomData<R>,
@@ -121,7 +121,7 @@ pub struct Pending<R: Request> {
 
 /// A request as bytes. What waits for it is not generic, or it would be compiled anew for each kind of request.
 struct Encoded {
-    api: ApiKey,
+    api: Api,
     correlation: i32,
     parts: Vec<Bytes>,
 }
@@ -129,7 +129,7 @@ struct Encoded {
 /// The same once the connection has it.
 #[derive(Debug)]
 struct Asked {
-    api: ApiKey,
+    api: Api,
     answer: oneshot::Receiver<Bytes>,
     /// When all of it had left.
     written: Arc<OnceLock<Instant>>,
@@ -287,10 +287,10 @@ impl Connection {
             let asked = self.hand_over(self.encode(version, &request, Vec::new())?, true).await?;
             let frame = self.frame(asked, self.request_timeout).await?;
             let response = self.read_versions(version, &frame)?;
-            let ranges: ApiRanges = response
+            let ranges: BTreeMap<Api, (i16, i16)> = response
                 .api_keys
                 .iter()
-                .filter_map(|range| Some((ApiKey::try_from(range.api_key).ok()?, (range.min_version, range.max_version))))
+                .filter_map(|range| Some((Api::try_from(range.api_key).ok()?, (range.min_version, range.max_version))))
                 .collect();
             match ErrorCode::from(response.error_code) {
                 ErrorCode::None => {
@@ -298,7 +298,7 @@ impl Connection {
                     return Ok(Offer { ranges, features: features.collect() });
                 }
                 ErrorCode::UnsupportedVersion if 0 < version => {
-                    version = ranges.get(&ApiKey::ApiVersions).map_or(0, |(_, max)| (*max).min(version - 1)).max(0);
+                    version = ranges.get(&Api::ApiVersions).map_or(0, |(_, max)| (*max).min(version - 1)).max(0);
                 }
                 code => return Err(ClientError::broker(self.address.to_string(), code, None)),
             }
@@ -314,7 +314,12 @@ impl Connection {
     }
 
     /// What the broker takes.
-    pub fn ranges(&self) -> &ApiRanges {
+    pub fn ranges(&self) -> ApiRanges {
+        self.offer.ranges.iter().filter_map(|(api, range)| Some((ApiKey::try_from(api.number()).ok()?, *range))).collect()
+    }
+
+    /// Like [`Self::ranges`], including the APIs that [`ApiKey`] lacks.
+    pub fn supported_apis(&self) -> &BTreeMap<Api, (i16, i16)> {
         &self.offer.ranges
     }
 
@@ -334,11 +339,11 @@ impl Connection {
     }
 
     /// The newest version that both sides have, at most `cap`.
-    pub fn version<R: Request>(&self, cap: i16) -> Result<i16, ClientError> {
-        let (ours_min, ours_max) = R::KEY.versions();
-        let name = R::KEY.name();
-        let (min, max) = self.offer.ranges.get(&R::KEY).copied().ok_or_else(|| self.lacks(name.to_owned()))?;
-        let ours_max = ours_max.min(cap).min(newest_used(R::KEY));
+    pub fn version<R: ApiRequest>(&self, cap: i16) -> Result<i16, ClientError> {
+        let (ours_min, ours_max) = R::API.versions();
+        let name = R::API.name();
+        let (min, max) = self.offer.ranges.get(&R::API).copied().ok_or_else(|| self.lacks(name.to_owned()))?;
+        let ours_max = ours_max.min(cap).min(newest_used(R::API));
         match max.min(ours_max) {
             version if min <= version && ours_min <= version => Ok(version),
             _ => Err(self.lacks(format!("{name} versions {ours_min} to {ours_max}, only {min} to {max}"))),
@@ -351,16 +356,16 @@ impl Connection {
     }
 
     /// Sends a request in the newest common version and waits for its answer.
-    pub async fn call<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+    pub async fn call<R: ApiRequest>(&self, request: &R) -> Result<R::Response, ClientError> {
         let pending = self.submit(i16::MAX, request, Vec::new()).await?;
         self.answer(pending).await
     }
 
     /// Hands over a request of version at most `cap`. Requests leave in the order of these calls. `slots` are the bytes of the
     /// request's [`Records::Elsewhere`](crate::wire::codec::Records), by their number.
-    pub async fn submit<R: Request>(&self, cap: i16, request: &R, slots: Vec<Bytes>) -> Result<Pending<R>, ClientError> {
+    pub async fn submit<R: ApiRequest>(&self, cap: i16, request: &R, slots: Vec<Bytes>) -> Result<Pending<R>, ClientError> {
         let version = self.version::<R>(cap)?;
-        if let Some(feature) = request.beyond(version) {
+        if let Some(feature) = request.unsupported_feature(version) {
             return Err(self.lacks(feature.to_owned()));
         }
         let asked = self.hand_over_in_turn(self.encode(version, request, slots)?, true).await?;
@@ -368,27 +373,27 @@ impl Connection {
     }
 
     /// As [`Connection::call`], for a login: all others wait for that.
-    pub(super) async fn call_out_of_turn<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+    pub(super) async fn call_out_of_turn<R: ApiRequest>(&self, request: &R) -> Result<R::Response, ClientError> {
         let version = self.version::<R>(i16::MAX)?;
         let asked = self.hand_over(self.encode(version, request, Vec::new())?, true).await?;
         self.answer(Pending::<R> { version, asked, request: PhantomData }).await
     }
 
     /// Sends a request that gets no answer (Produce with acks=0), and waits until all of it has left.
-    pub async fn send_unanswered<R: Request>(&self, cap: i16, request: &R, slots: Vec<Bytes>) -> Result<(), ClientError> {
+    pub async fn send_unanswered<R: ApiRequest>(&self, cap: i16, request: &R, slots: Vec<Bytes>) -> Result<(), ClientError> {
         let asked = self.hand_over_in_turn(self.encode(self.version::<R>(cap)?, request, slots)?, false).await?;
         self.frame(asked, self.request_timeout).await.map(drop)
     }
 
-    fn encode<R: Request>(&self, version: i16, request: &R, slots: Vec<Bytes>) -> Result<Encoded, ClientError> {
+    fn encode<R: ApiRequest>(&self, version: i16, request: &R, slots: Vec<Bytes>) -> Result<Encoded, ClientError> {
         let correlation = self.next_correlation.fetch_add(1, Ordering::Relaxed) & i32::MAX;
-        let header = RequestHeader { key: R::KEY.number(), version, correlation_id: correlation, client_id: Some(self.client_id.clone()) };
+        let header = RequestHeader { key: R::API.number(), version, correlation_id: correlation, client_id: Some(self.client_id.clone()) };
         let written = encode_request(&header, request);
         if written.has_long_text {
             // A broker would close the connection, which looks like one that is away.
             return Err(ClientError::Usage("a name or value exceeds the protocol's limit of 32767 bytes"));
         }
-        Ok(Encoded { api: R::KEY, correlation, parts: frame_parts(written, slots) })
+        Ok(Encoded { api: R::API, correlation, parts: frame_parts(written, slots) })
     }
 
     /// See [`Session::turn`]. Whether a login has failed for good is seen by the next connection.
@@ -417,23 +422,23 @@ impl Connection {
 
     /// The answer to a request, within `request.timeout.ms`: counted anew whenever something comes from the broker, for one that sends is
     /// slow and not silent. A connection that is late is closed: its answers could never be trusted to come.
-    pub async fn answer<R: Request>(&self, pending: Pending<R>) -> Result<R::Response, ClientError> {
+    pub async fn answer<R: ApiRequest>(&self, pending: Pending<R>) -> Result<R::Response, ClientError> {
         self.answer_within(pending, self.request_timeout).await
     }
 
     /// As [`Connection::call`], with a limit of its own: for requests that brokers hold back.
-    pub async fn call_within<R: Request>(&self, request: &R, limit: Duration) -> Result<R::Response, ClientError> {
+    pub async fn call_within<R: ApiRequest>(&self, request: &R, limit: Duration) -> Result<R::Response, ClientError> {
         let pending = self.submit(i16::MAX, request, Vec::new()).await?;
         self.answer_within(pending, limit).await
     }
 
     /// As [`Connection::answer`], with a limit of its own.
-    pub(super) async fn answer_within<R: Request>(&self, pending: Pending<R>, limit: Duration) -> Result<R::Response, ClientError> {
+    pub(super) async fn answer_within<R: ApiRequest>(&self, pending: Pending<R>, limit: Duration) -> Result<R::Response, ClientError> {
         let frame = self.frame(pending.asked, limit).await?;
         super::together::answered();
         let (_, mut response) = decode_response::<R>(pending.version, frame).map_err(|source| ClientError::Malformed {
             address: self.address.to_string(),
-            api: R::KEY.name(),
+            api: R::API.name(),
             source,
         })?;
         if let Some(ms) = response.throttle_time_ms().and_then(|ms| u64::try_from(*ms).ok()).filter(|ms| 0 < *ms) {
@@ -465,13 +470,13 @@ impl Connection {
         }
     }
 
-    fn late(&self, api: ApiKey, limit: Duration) -> ClientError {
+    fn late(&self, api: Api, limit: Duration) -> ClientError {
         self.close("a request timed out");
         let what = format!("{} to {}", api.name(), self.address);
         ClientError::Timeout { what, after: limit, setting: "request.timeout.ms" }
     }
 
-    fn disconnected(&self, api: ApiKey) -> ClientError {
+    fn disconnected(&self, api: Api) -> ClientError {
         let reason = self.ended().unwrap_or("closed").to_owned();
         ClientError::Disconnected { address: self.address.to_string(), api: api.name(), reason }
     }
@@ -491,10 +496,10 @@ impl Drop for Connection {
 
 /// The newest version that we use of requests whose newest ones ask for what we do not have: names of topics, where ids are the only
 /// way from 10 on; or a broker feature that is not released (InitProducerId 6).
-fn newest_used(api: ApiKey) -> i16 {
-    if api == ApiKey::OffsetFetch {
+fn newest_used(api: Api) -> i16 {
+    if api == Api::OffsetFetch {
         9
-    } else if api == ApiKey::InitProducerId {
+    } else if api == Api::InitProducerId {
         5
     } else {
         i16::MAX
@@ -635,7 +640,7 @@ mod tests {
         let task = Line { socket, withdraw, shared: Arc::clone(&shared) }.converse(inbox);
         let config = ClientConfig { request_timeout: LIMIT, ..ClientConfig::default() };
         let mut connection = Connection::over("h:1", &config, outgoing, shared, task);
-        connection.offer.ranges = [(ApiKey::Heartbeat, ApiKey::Heartbeat.versions())].into();
+        connection.offer.ranges = [(Api::Heartbeat, Api::Heartbeat.versions())].into();
         connection
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::metadata::address;
 use super::{Boxed, Client, ClientError, Lane, Target, Topics, lock};
 use crate::types::BrokerId;
-use crate::wire::api::Request;
+use crate::wire::api::ApiRequest;
 use crate::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use crate::wire::error::ErrorCode;
 
@@ -83,7 +83,7 @@ impl Client {
 
     /// Sends to a group's coordinator until it answers without an error that says to look for it again; `code` finds the error of an
     /// answer.
-    pub(crate) async fn at_coordinator<R: Request>(
+    pub(crate) async fn at_coordinator<R: ApiRequest>(
         &self,
         group: &str,
         request: &R,
@@ -94,7 +94,7 @@ impl Client {
 
     /// The same for the last request of a member, which is tried for three seconds, and once where no broker can be reached. Any answer of the
     /// coordinator will do: one that refuses does not know the member.
-    pub(crate) async fn take_leave<R: Request>(
+    pub(crate) async fn take_leave<R: ApiRequest>(
         &self,
         group: &str,
         request: &R,
@@ -110,7 +110,7 @@ impl Client {
     }
 
     /// [`Client::at_coordinator`] for whatever has a coordinator, in a version of at most `cap`; `retried` says after which errors it is asked again.
-    pub(crate) async fn at_coordinator_of<R: Request>(
+    pub(crate) async fn at_coordinator_of<R: ApiRequest>(
         &self,
         of: &Coordinated,
         cap: i16,
@@ -123,7 +123,7 @@ impl Client {
 
     /// The same for a change, whose failure says where it may have been made. Tells, too, whether an earlier try had no final answer: that one may
     /// have done what this one is refused for.
-    pub(crate) async fn change_at_coordinator<R: Request>(
+    pub(crate) async fn change_at_coordinator<R: ApiRequest>(
         &self,
         of: &Coordinated,
         cap: i16,
@@ -140,7 +140,7 @@ impl Client {
 
     /// [`Client::at_coordinator_of`], and `unsure` is set where a connection had the request and no final answer came to that try: the
     /// coordinator may have done what it says, whatever becomes of later ones.
-    pub(crate) async fn at_coordinator_unsure<R: Request>(
+    pub(crate) async fn at_coordinator_unsure<R: ApiRequest>(
         &self,
         of: &Coordinated,
         cap: i16,
@@ -149,7 +149,7 @@ impl Client {
         retried: fn(ErrorCode) -> bool,
         unsure: &AtomicBool,
     ) -> Result<R::Response, ClientError> {
-        self.retry(R::KEY.name(), async || {
+        self.retry(R::API.name(), async || {
             let coordinator = self.coordinator_of(of).await?;
             let asked = async {
                 let connection = self.connection(Target::Broker(coordinator), Lane::General).await?;

@@ -1,4 +1,5 @@
-//! An async client for any Kafka-compatible cluster. Start with [`Client`], then use [`Producer`], [`Consumer`] or [`Admin`].
+//! An async client for any Kafka-compatible cluster. Start with [`Client`], then use [`Producer`], [`Consumer`], [`ShareConsumer`] or
+//! [`Admin`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
@@ -43,11 +44,12 @@ pub use crate::wire::txn_records::TransactionLogValue;
 pub use admin::{
     ActiveProducer, Admin, AlterConfig, AlterOp, ClusterInfo, CommittedOffset, ConfigEntry, ConfigKind, ConfigResource, ConfigSource,
     ConfigSynonym, CreatedTopic, CredentialChange, Feature, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata, ListedOffset,
-    LogDirInfo, NewTopic, OffsetSpec, PartitionSize, QuorumInfo, QuorumMember, QuotaOwner, Reassignment, ScramCredential,
+    LogDirInfo, NewTopic, OffsetSpec, PartitionSize, QuorumInfo, QuorumMember, QuotaOwner, Reassignment, ScramCredential, ShareOffset,
     TransactionFilter, TransactionInfo, TransactionListing, Unheard,
 };
 pub use config::{Acks, Assignor, ClientConfig, Codec, ConsumerConfig, GroupProtocol, Isolation, OffsetReset, Partitioner, ProducerConfig};
 pub use connection::ApiRanges;
+pub use consumer::share::{AcknowledgeType, ShareConsumer, ShareDelivery, ShareEvent, ShareRecords};
 pub use consumer::{BatchFacts, CONSUMER_PROTOCOL, CommittedEach, Consumer, ConsumerRecord, Event, Fetched, FetchedBatch, Marks, Position};
 pub use error::{ClientError, ConfigError, Tried};
 pub use internal::{GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, TRANSACTIONS_TOPIC};
@@ -58,7 +60,7 @@ pub use security::{KeyStore, LoginMechanism, OAuthConfig, SecurityConfig, StoreS
 pub use together::{together, try_together};
 
 use crate::types::{BrokerId, LeaderEpoch, TopicName, TopicPartition};
-use crate::wire::api::Request;
+use crate::wire::api::ApiRequest;
 use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic};
 use backoff::{backoff, exponential};
 pub(crate) use connection::Connection;
@@ -348,12 +350,12 @@ impl Client {
     }
 
     /// Sends to whichever broker answers: known ones first, then `bootstrap.servers`; those that did not answer the last time come last.
-    pub(crate) async fn call_any<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+    pub(crate) async fn call_any<R: ApiRequest>(&self, request: &R) -> Result<R::Response, ClientError> {
         self.call_any_on(Lane::General, request).await
     }
 
     /// The same for a request that may be held back.
-    pub(crate) async fn call_any_on<R: Request>(&self, lane: Lane, request: &R) -> Result<R::Response, ClientError> {
+    pub(crate) async fn call_any_on<R: ApiRequest>(&self, lane: Lane, request: &R) -> Result<R::Response, ClientError> {
         let mut tried = Vec::new();
         let mut late = None;
         let mut dials = Dials { client: self, lane, left: self.anybody().into(), open: JoinSet::new() };
@@ -372,7 +374,7 @@ impl Client {
 
     /// The same for a request that a broker may hold back: none is waited for alone for long, and the first answer counts. Those that
     /// were asked before its broker come last from then on.
-    pub(crate) async fn call_quickest<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+    pub(crate) async fn call_quickest<R: ApiRequest>(&self, request: &R) -> Result<R::Response, ClientError> {
         let targets = self.anybody();
         let call = async |target: &Target| {
             let connection = self.connection(target.clone(), Lane::General).await?;
@@ -423,13 +425,13 @@ impl Client {
     }
 
     /// Sends to one broker.
-    pub(crate) async fn call<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ClientError> {
+    pub(crate) async fn call<R: ApiRequest>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ClientError> {
         let asked = async { self.connection(Target::Broker(broker), Lane::General).await?.call(request).await };
         self.awaited(Target::Broker(broker), asked).await
     }
 
     /// The same for who cannot wait for `request.timeout.ms`, because of that setting.
-    pub(crate) async fn call_soon<R: Request>(
+    pub(crate) async fn call_soon<R: ApiRequest>(
         &self,
         broker: BrokerId,
         request: &R,
@@ -446,7 +448,7 @@ impl Client {
     }
 
     /// As [`Client::call`], and `has_left` is set once a connection has the request.
-    pub(crate) async fn call_noting<R: Request>(
+    pub(crate) async fn call_noting<R: ApiRequest>(
         &self,
         broker: BrokerId,
         request: &R,

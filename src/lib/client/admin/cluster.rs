@@ -9,6 +9,7 @@ use super::{Admin, ClientError};
 use crate::client::metadata::address;
 use crate::client::{ApiRanges, BrokerInfo, Cluster, Lane, Target, Topics};
 use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
+use crate::wire::api::Api;
 use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
 use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
 
@@ -83,7 +84,12 @@ impl Admin {
     /// Returns the API versions that a broker supports.
     pub async fn api_versions(&self, broker: BrokerId) -> Result<ApiRanges, ClientError> {
         let connection = self.client.connection(Target::Broker(broker), Lane::General).await?;
-        Ok(connection.ranges().clone())
+        Ok(connection.ranges())
+    }
+
+    /// Like [`Admin::api_versions`], including the APIs that were added after klog 0.1.0, such as those of share groups.
+    pub async fn supported_apis(&self, broker: BrokerId) -> Result<BTreeMap<Api, (i16, i16)>, ClientError> {
+        Ok(self.client.connection(Target::Broker(broker), Lane::General).await?.supported_apis().clone())
     }
 
     /// Returns the log directories and partition sizes of all brokers, and an error for each broker that failed.

@@ -109,17 +109,30 @@ impl ConfigResource {
     pub fn broker(id: BrokerId) -> ConfigResource {
         ConfigResource { kind: ConfigKind::Broker, name: id.to_string() }
     }
+}
 
-    fn wire(&self) -> i8 {
-        match self.kind {
-            ConfigKind::Topic => 2,
-            ConfigKind::Broker => 4,
+/// A resource in a request. Unlike the exhaustive [`ConfigKind`], it can be a group.
+struct Resource<'a> {
+    kind: i8,
+    name: &'a str,
+    /// The only broker that can handle the request.
+    home: Option<BrokerId>,
+    subject: String,
+}
+
+impl Resource<'_> {
+    fn of(ConfigResource { kind, name }: &ConfigResource) -> Resource<'_> {
+        match kind {
+            ConfigKind::Topic => Resource { kind: 2, name, home: None, subject: format!("topic '{name}'") },
+            ConfigKind::Broker if name.is_empty() => Resource { kind: 4, name, home: None, subject: "all brokers".to_owned() },
+            ConfigKind::Broker => {
+                Resource { kind: 4, name, home: name.parse().ok().and_then(BrokerId::new), subject: format!("broker {name}") }
+            }
         }
     }
 
-    /// The broker that alone can answer, for a broker's own settings.
-    fn home(&self) -> Option<BrokerId> {
-        (self.kind == ConfigKind::Broker).then(|| self.name.parse().ok().and_then(BrokerId::new)).flatten()
+    fn group(name: &str) -> Resource<'_> {
+        Resource { kind: 32, name, home: None, subject: super::groups::subject(name) }
     }
 }
 
@@ -144,18 +157,19 @@ impl Admin {
         resources: &[ConfigResource],
         documentation: bool,
     ) -> Result<Each<ConfigResource, Vec<ConfigEntry>>, ClientError> {
-        crate::client::try_together(resources.iter().map(|resource| self.describe_resource(resource, documentation))).await
+        let requests: Vec<_> = resources.iter().map(|resource| self.describe_resource(Resource::of(resource), documentation)).collect();
+        Ok(resources.iter().cloned().zip(crate::client::try_together(requests).await?).collect())
     }
 
     async fn describe_resource(
         &self,
-        resource: &ConfigResource,
+        resource: Resource<'_>,
         documentation: bool,
-    ) -> Result<(ConfigResource, Result<Vec<ConfigEntry>, ClientError>), ClientError> {
+    ) -> Result<Result<Vec<ConfigEntry>, ClientError>, ClientError> {
         let request = DescribeConfigsRequest {
             resources: vec![RequestResource {
-                resource_type: resource.wire(),
-                resource_name: resource.name.clone(),
+                resource_type: resource.kind,
+                resource_name: resource.name.to_owned(),
                 configuration_keys: None,
             }],
             include_synonyms: true,
@@ -163,30 +177,30 @@ impl Admin {
         };
         let response = self
             .client
-            .retry("DescribeConfigs", async || match resource.home() {
+            .retry("DescribeConfigs", async || match resource.home {
                 Some(broker) => self.client.call(broker, &request).await,
                 None => self.client.call_any(&request).await,
             })
             .await;
         let response = match response {
             // One broker's silence says nothing of the others.
-            Err(error) if resource.home().is_some() => return Ok((resource.clone(), Err(error))),
+            Err(error) if resource.home.is_some() => return Ok(Err(error)),
             response => response?,
         };
         let described = match response.results.into_iter().next() {
-            None => Err(ClientError::broker(subject(resource), ErrorCode::UnknownServerError, None)),
-            Some(result) => ClientError::check(|| subject(resource), result.error_code, result.error_message).map(|()| {
+            None => Err(ClientError::broker(resource.subject, ErrorCode::UnknownServerError, None)),
+            Some(result) => ClientError::check(|| resource.subject, result.error_code, result.error_message).map(|()| {
                 let mut entries: Vec<ConfigEntry> = result.configs.into_iter().map(entry).collect();
                 entries.sort_by(|a, b| a.name.cmp(&b.name));
                 entries
             }),
         };
-        Ok((resource.clone(), described))
+        Ok(described)
     }
 
     /// Like [`Admin::describe_configs`], for a single resource.
     pub async fn configs_of(&self, resource: ConfigResource, documentation: bool) -> Result<Vec<ConfigEntry>, ClientError> {
-        self.describe_resource(&resource, documentation).await?.1
+        self.describe_resource(Resource::of(&resource), documentation).await?
     }
 
     /// Like [`Admin::configs_of`], but returns `None` on any error or timeout (see [`Admin::within`]).
@@ -201,15 +215,29 @@ impl Admin {
 
     /// Applies incremental changes to a resource's configs atomically. With `validate_only`, nothing is changed.
     pub async fn alter_configs(&self, resource: &ConfigResource, changes: &[AlterConfig], validate_only: bool) -> Result<(), ClientError> {
+        self.alter_resource(Resource::of(resource), changes, validate_only).await
+    }
+
+    /// Returns a group's configs, sorted by name. They exist independently of the group.
+    pub async fn group_configs(&self, group: &str) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.describe_resource(Resource::group(group), false).await?
+    }
+
+    /// Like [`Admin::alter_configs`], for a group.
+    pub async fn alter_group_configs(&self, group: &str, changes: &[AlterConfig], validate_only: bool) -> Result<(), ClientError> {
+        self.alter_resource(Resource::group(group), changes, validate_only).await
+    }
+
+    async fn alter_resource(&self, resource: Resource<'_>, changes: &[AlterConfig], validate_only: bool) -> Result<(), ClientError> {
         let request = IncrementalAlterConfigsRequest {
             resources: vec![AlterResource {
-                resource_type: resource.wire(),
-                resource_name: resource.name.clone(),
+                resource_type: resource.kind,
+                resource_name: resource.name.to_owned(),
                 configs: changes.iter().map(alter_on_wire).collect(),
             }],
             validate_only,
         };
-        let response = match resource.home() {
+        let response = match resource.home {
             Some(broker) => {
                 let has_left = AtomicBool::new(false);
                 let answered = self.client.retry("IncrementalAlterConfigs", || self.client.call_noting(broker, &request, &has_left)).await;
@@ -223,17 +251,9 @@ impl Admin {
             }
         };
         match response.responses.into_iter().next() {
-            None => Err(ClientError::broker(subject(resource), ErrorCode::UnknownServerError, None)),
-            Some(answer) => ClientError::check(|| subject(resource), answer.error_code, answer.error_message),
+            None => Err(ClientError::broker(resource.subject, ErrorCode::UnknownServerError, None)),
+            Some(answer) => ClientError::check(|| resource.subject, answer.error_code, answer.error_message),
         }
-    }
-}
-
-fn subject(resource: &ConfigResource) -> String {
-    match resource.kind {
-        ConfigKind::Topic => format!("topic '{}'", resource.name),
-        ConfigKind::Broker if resource.name.is_empty() => "all brokers".to_owned(),
-        ConfigKind::Broker => format!("broker {}", resource.name),
     }
 }
 

@@ -60,7 +60,7 @@ pub struct GroupInfo {
     pub kind: GroupKind,
     /// Who coordinates it.
     pub coordinator: BrokerId,
-    /// The members in order of id; those of [`GroupKind::Share`] and [`GroupKind::Other`] are not known.
+    /// The members in order of id; those of [`GroupKind::Other`] are not known.
     pub members: Vec<GroupMember>,
 }
 
@@ -72,7 +72,7 @@ impl GroupInfo {
 
     /// How many members it has; `None` where it has some that are not known.
     pub fn members_count(&self) -> Option<usize> {
-        (self.kind.is_described() || self.state == "Empty").then_some(self.members.len())
+        (self.kind.is_described() || self.state == "Empty" || !self.members.is_empty()).then_some(self.members.len())
     }
 }
 
@@ -83,7 +83,7 @@ pub enum GroupKind {
     Classic,
     /// Its coordinator assigns partitions (KIP-848).
     Consumer,
-    /// It keeps its positions elsewhere (KIP-932): to whoever asks for them, it has committed nothing.
+    /// A share group (KIP-932). It has no committed offsets; see [`Admin::share_group_offsets`].
     Share,
     /// Any other, such as `streams` (KIP-1071).
     Other(String),
@@ -100,7 +100,7 @@ impl GroupKind {
         }
     }
 
-    /// Whether more is known of such a group than the list of groups says.
+    /// Whether every broker that lists such a group can also describe it.
     fn is_described(&self) -> bool {
         matches!(self, GroupKind::Classic | GroupKind::Consumer)
     }
@@ -304,6 +304,9 @@ impl Admin {
             if let Some(info) = self.describe_new_group(group, coordinator).await? {
                 return Ok(info);
             }
+            if let Some(info) = self.describe_share_group(group, coordinator).await? {
+                return Ok(info);
+            }
             if let Some(info) = self.describe_other_group(group, coordinator).await {
                 return Ok(info);
             }
@@ -453,7 +456,7 @@ impl Admin {
     }
 }
 
-fn subject(group: &str) -> String {
+pub(super) fn subject(group: &str) -> String {
     format!("group '{group}'")
 }
 

@@ -12,6 +12,7 @@ mod listing;
 mod offsets;
 mod quorum;
 mod reassign;
+mod share_groups;
 mod topics;
 mod transactions;
 
@@ -24,6 +25,7 @@ pub use listing::Unheard;
 pub use offsets::{ListedOffset, OffsetSpec};
 pub use quorum::{Feature, QuorumInfo, QuorumMember};
 pub use reassign::Reassignment;
+pub use share_groups::ShareOffset;
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{ActiveProducer, TransactionFilter, TransactionInfo, TransactionListing};
 

@@ -11,6 +11,7 @@ mod pace;
 mod reader;
 mod reading;
 mod session;
+pub(super) mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,0 +1,149 @@
+//! Admin calls for share groups (KIP-932): members, start offsets and lag.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::groups::subject;
+use super::offsets::known_partition;
+use super::{Admin, ClientError, Each, GroupInfo, GroupKind, GroupMember, by_topic};
+use crate::client::coordinator::{Coordinated, is_elsewhere};
+use crate::types::{BrokerId, Offset, TopicName, TopicPartition};
+use crate::wire::api::k77_share_group_describe::{ResponseMember, ShareGroupDescribeRequest};
+use crate::wire::api::k90_describe_share_group_offsets::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup,
+};
+use crate::wire::api::k91_alter_share_group_offsets::{self as alter, AlterShareGroupOffsetsRequest};
+use crate::wire::api::k92_delete_share_group_offsets::{self as delete, DeleteShareGroupOffsetsRequest};
+use crate::wire::error::ErrorCode;
+
+/// A share group's progress in one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ShareOffset {
+    /// All records before this offset are complete. `None` if the broker has not stored a start offset yet.
+    pub start: Option<Offset>,
+    /// The number of offsets that are not complete, if the broker reported it.
+    pub lag: Option<i64>,
+}
+
+impl Admin {
+    /// Returns the start offset and lag of each partition of a share group. The result is empty if the group does not exist.
+    pub async fn share_group_offsets(&self, group: &str) -> Result<BTreeMap<TopicPartition, ShareOffset>, ClientError> {
+        let request = DescribeShareGroupOffsetsRequest { groups: vec![RequestGroup { group_id: group.to_owned(), topics: None }] };
+        // The coordinator queries other brokers for each partition, so a failover can also fail single partitions.
+        let attempt = || async {
+            share_offsets(self.client.at_coordinator(group, &request, |r| r.groups.first().map_or(0, |g| g.error_code)).await?)
+        };
+        self.client.retry("DescribeShareGroupOffsets", attempt).await
+    }
+
+    /// Sets start offsets, and discards the partitions' acknowledgements and delivery counts.
+    ///
+    /// The group must have no members. It is created if it does not exist.
+    pub async fn alter_share_group_offsets(
+        &self,
+        group: &str,
+        offsets: &[(TopicPartition, Offset)],
+    ) -> Result<Each<TopicPartition, ()>, ClientError> {
+        let partition = |(partition_index, start): (i32, Offset)| alter::RequestPartition { partition_index, start_offset: start.get() };
+        let topics = by_topic(offsets).into_iter().map(|(topic_name, partitions)| alter::RequestTopic {
+            topic_name,
+            partitions: partitions.into_iter().map(partition).collect(),
+        });
+        let request = AlterShareGroupOffsetsRequest { group_id: group.to_owned(), topics: topics.collect() };
+        let of = Coordinated::Group(group.to_owned());
+        let (response, _) = self.client.change_at_coordinator(&of, i16::MAX, &request, |r| r.error_code, is_elsewhere).await?;
+        ClientError::check(|| subject(group), response.error_code, response.error_message)?;
+        let mut results = BTreeMap::new();
+        for topic in &response.responses {
+            results.extend(topic.partitions.iter().map(|partition| ((topic.topic_name.as_str(), partition.partition_index), partition)));
+        }
+        let result = |tp: &TopicPartition| {
+            let found = results.get(&(tp.topic.as_str(), tp.partition.get()));
+            check_item(format!("{of}, {tp}"), found.map(|partition| (partition.error_code, partition.error_message.clone())))
+        };
+        Ok(offsets.iter().map(|(tp, _)| (tp.clone(), result(tp))).collect())
+    }
+
+    /// Deletes a share group's state for the whole topics of `partitions`. The group must have no members.
+    pub async fn delete_share_group_offsets(
+        &self,
+        group: &str,
+        partitions: &[TopicPartition],
+    ) -> Result<Each<TopicPartition, ()>, ClientError> {
+        let topics = BTreeSet::from_iter(partitions.iter().map(|tp| &tp.topic));
+        let request = DeleteShareGroupOffsetsRequest {
+            group_id: group.to_owned(),
+            topics: topics.iter().map(|name| delete::RequestTopic { topic_name: name.to_string() }).collect(),
+        };
+        let of = Coordinated::Group(group.to_owned());
+        let (response, _) = self.client.change_at_coordinator(&of, i16::MAX, &request, |r| r.error_code, is_elsewhere).await?;
+        ClientError::check(|| subject(group), response.error_code, response.error_message)?;
+        let result = |name: &TopicName| {
+            let found = response.responses.iter().find(|topic| topic.topic_name == name.as_str());
+            check_item(format!("{of}, topic '{name}'"), found.map(|topic| (topic.error_code, topic.error_message.clone())))
+        };
+        Ok(partitions.iter().map(|tp| (tp.clone(), result(&tp.topic))).collect())
+    }
+
+    /// Returns `None` if the group is not a share group or the broker does not support them.
+    pub(super) async fn describe_share_group(&self, group: &str, coordinator: BrokerId) -> Result<Option<GroupInfo>, ClientError> {
+        let request = ShareGroupDescribeRequest { group_ids: vec![group.to_owned()], include_authorized_operations: false };
+        let response = match self.client.at_coordinator(group, &request, |r| r.groups.first().map_or(0, |g| g.error_code)).await {
+            Err(ClientError::Unsupported { .. }) => return Ok(None),
+            result => result?,
+        };
+        let is_missing = |code| matches!(ErrorCode::from(code), ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion);
+        let Some(found) = response.groups.into_iter().find(|found| !is_missing(found.error_code)) else { return Ok(None) };
+        ClientError::check(|| subject(group), found.error_code, found.error_message)?;
+        let mut members: Vec<GroupMember> = found.members.into_iter().map(member).collect();
+        members.sort_by(|a, b| a.id.cmp(&b.id));
+        Ok(Some(GroupInfo {
+            group: found.group_id,
+            state: found.group_state,
+            protocol_type: "share".to_owned(),
+            protocol: found.assignor_name,
+            kind: GroupKind::Share,
+            coordinator,
+            members,
+        }))
+    }
+}
+
+fn share_offsets(response: DescribeShareGroupOffsetsResponse) -> Result<BTreeMap<TopicPartition, ShareOffset>, ClientError> {
+    let mut offsets = BTreeMap::new();
+    for group in response.groups {
+        ClientError::check(|| subject(&group.group_id), group.error_code, group.error_message)?;
+        for topic in group.topics {
+            for partition in topic.partitions {
+                let is_deleted = ErrorCode::from(partition.error_code) == ErrorCode::UnknownTopicOrPartition;
+                let Some(tp) = known_partition(&topic.topic_name, partition.partition_index).filter(|_| !is_deleted) else { continue };
+                ClientError::check(|| format!("{}, {tp}", subject(&group.group_id)), partition.error_code, partition.error_message)?;
+                offsets.insert(
+                    tp,
+                    ShareOffset { start: Offset::new(partition.start_offset), lag: Some(partition.lag).filter(|lag| *lag >= 0) },
+                );
+            }
+        }
+    }
+    Ok(offsets)
+}
+
+/// Checks an item's error code and message. An item that the response omits has failed.
+fn check_item(subject: String, result: Option<(i16, Option<String>)>) -> Result<(), ClientError> {
+    let (code, message) = result.unwrap_or((ErrorCode::UnknownServerError.code(), None));
+    ClientError::check(|| subject, code, message)
+}
+
+fn member(member: ResponseMember) -> GroupMember {
+    let topics = member.assignment.topic_partitions.iter();
+    GroupMember {
+        assigned: topics.flat_map(|topic| topic.partitions.iter().filter_map(|index| known_partition(&topic.topic_name, *index))).collect(),
+        id: member.member_id,
+        instance_id: None,
+        client_id: member.client_id,
+        host: member.client_host,
+        topics: member.subscribed_topic_names,
+        pattern: None,
+        target: None,
+    }
+}

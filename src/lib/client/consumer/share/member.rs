@@ -1,0 +1,85 @@
+//! Keeps a share consumer in its group and publishes its assignment.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Shared;
+use crate::client::backoff::backoff;
+use crate::client::{ClientError, ErrorCode};
+use crate::wire::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
+
+const JOIN_EPOCH: i32 = 0;
+const LEAVE_EPOCH: i32 = -1;
+/// After this time the coordinator is looked up again, well within the default session timeout of 45 s.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
+const INTERVAL_MIN: Duration = Duration::from_millis(50);
+
+pub(super) struct Member {
+    shared: Arc<Shared>,
+    epoch: i32,
+    interval: Duration,
+    has_all_topics: bool,
+}
+
+impl Member {
+    pub fn new(shared: Arc<Shared>) -> Member {
+        Member { shared, epoch: JOIN_EPOCH, interval: INTERVAL_MIN, has_all_topics: false }
+    }
+
+    /// Sends heartbeats until the task is aborted.
+    pub async fn run(mut self) {
+        let mut attempt = 0_u32;
+        loop {
+            // The coordinator assigns a topic only after initializing its state, which takes much less than a heartbeat interval.
+            let delay = if self.has_all_topics { self.interval } else { backoff(INTERVAL_MIN, self.interval, attempt / 2) };
+            attempt = if self.has_all_topics { 0 } else { attempt.saturating_add(1) };
+            tokio::time::sleep(delay).await;
+            let result = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.heartbeat()).await;
+            let result = result.unwrap_or_else(|_| Err(ClientError::broker(self.subject(), ErrorCode::CoordinatorNotAvailable, None)));
+            self.has_all_topics &= result.is_ok();
+            self.shared.update(|state| state.on_heartbeat(result));
+        }
+    }
+
+    pub async fn heartbeat(&mut self) -> Result<(), ClientError> {
+        let Shared { client, group, topics, .. } = &*self.shared;
+        // A request with the subscription always gets the assignment, so a lost response does no harm.
+        let request = ShareGroupHeartbeatRequest {
+            rack_id: Some(client.config().rack.clone()).filter(|rack| !rack.is_empty()),
+            subscribed_topic_names: Some(topics.iter().map(ToString::to_string).collect()),
+            ..request(&self.shared, self.epoch)
+        };
+        let response = client.at_coordinator(group, &request, |response| response.error_code).await?;
+        let code = ErrorCode::from(response.error_code);
+        if self.epoch != JOIN_EPOCH
+            && matches!(code, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch | ErrorCode::GroupIdNotFound)
+        {
+            (self.epoch, self.has_all_topics) = (JOIN_EPOCH, false);
+            return Ok(());
+        }
+        ClientError::check(|| self.subject(), response.error_code, response.error_message)?;
+        self.epoch = response.member_epoch;
+        self.interval = Duration::from_millis(response.heartbeat_interval_ms.try_into().unwrap_or(0)).max(INTERVAL_MIN);
+        if let Some(assignment) = response.assignment {
+            let assigned = assignment.topic_partitions;
+            self.has_all_topics = assigned.len() >= topics.len();
+            let keys = assigned.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).collect();
+            self.shared.update(|state| state.assign(keys));
+        }
+        Ok(())
+    }
+
+    fn subject(&self) -> String {
+        format!("group '{}'", self.shared.group)
+    }
+}
+
+/// Leaves the group. If that fails, the coordinator removes the member after its session timeout.
+pub(super) async fn leave(shared: &Shared) {
+    let _ = shared.client.take_leave(&shared.group, &request(shared, LEAVE_EPOCH), |response| response.error_code).await;
+}
+
+fn request(shared: &Shared, member_epoch: i32) -> ShareGroupHeartbeatRequest {
+    let (group_id, member_id) = (shared.group.clone(), shared.member_id.clone());
+    ShareGroupHeartbeatRequest { group_id, member_id, member_epoch, rack_id: None, subscribed_topic_names: None }
+}

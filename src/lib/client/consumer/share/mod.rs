@@ -1,0 +1,184 @@
+//! The share consumer (KIP-932): acquires records from a queue and acknowledges them individually.
+
+mod acquired;
+mod driver;
+mod member;
+mod session;
+mod state;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+
+pub use acquired::{ShareDelivery, ShareRecords};
+
+use crate::client::{Client, ClientError, lock};
+use crate::types::{TopicId, TopicName, TopicPartition, Uuid};
+use member::Member;
+use state::State;
+
+/// Share requests identify a partition by topic id and index.
+type PartitionKey = (TopicId, i32);
+
+/// The outcome of processing a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AcknowledgeType {
+    /// The record was processed.
+    Accept = 1,
+    /// The record should be delivered again, unless it has reached the delivery count limit.
+    Release = 2,
+    /// The record cannot be processed and must not be delivered again.
+    Reject = 3,
+}
+
+/// A result of [`ShareConsumer::poll`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum ShareEvent {
+    /// Records that are locked for this consumer until it acknowledges them.
+    Records(ShareRecords),
+    /// An acknowledgement or lock renewal failed, for example in a leader change. The records may be delivered again.
+    Unconfirmed {
+        /// The records' partition.
+        tp: TopicPartition,
+        /// The number of records.
+        count: usize,
+        /// The cause.
+        error: ClientError,
+    },
+}
+
+/// A member of a share group. Requires klog, or Apache Kafka 4.2 or later.
+///
+/// Every delivery counts towards a record's delivery limit, so the consumer does not prefetch. Background tasks send heartbeats and
+/// acknowledgements, and renew the locks of unacknowledged records. The group's configs set the start offset and the isolation level.
+///
+/// # Examples
+///
+/// ```no_run
+/// use std::ops::ControlFlow;
+/// use std::time::Duration;
+///
+/// use klog::client::{AcknowledgeType, Client, ShareConsumer, ShareEvent};
+/// use klog::types::TopicName;
+///
+/// # async fn work(client: &Client) -> Result<(), Box<dyn std::error::Error>> {
+/// let mut consumer = ShareConsumer::join(client, "workers", &[TopicName::new("jobs")?]).await?;
+/// while let Some(event) = consumer.poll(10, Duration::from_secs(30)).await? {
+///     let ShareEvent::Records(records) = event else { continue };
+///     let _ = records.for_each(|record, delivery| {
+///         println!("job {:?}, attempt {}", record.value, delivery.count());
+///         consumer.acknowledge(&[delivery], AcknowledgeType::Accept);
+///         ControlFlow::<()>::Continue(())
+///     })?;
+/// }
+/// consumer.close().await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct ShareConsumer {
+    shared: Arc<Shared>,
+    tasks: JoinSet<()>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    client: Client,
+    group: String,
+    member_id: String,
+    topics: Vec<TopicName>,
+    state: Mutex<State>,
+    wake_caller: Notify,
+    wake_driver: Notify,
+    refresh_metadata: Notify,
+}
+
+impl ShareConsumer {
+    /// Joins `group` and subscribes to `topics`.
+    pub async fn join(client: &Client, group: &str, topics: &[TopicName]) -> Result<ShareConsumer, ClientError> {
+        let mut random = [0; 16];
+        getrandom::fill(&mut random).expect("the system always has randomness");
+        let member_id = Uuid::from_bytes(random).to_string();
+        let shared = Arc::new(Shared {
+            state: Mutex::new(State::new(group, &member_id, client.config())),
+            client: client.clone(),
+            group: group.to_owned(),
+            member_id,
+            topics: topics.to_vec(),
+            wake_caller: Notify::new(),
+            wake_driver: Notify::new(),
+            refresh_metadata: Notify::new(),
+        });
+        let mut member = Member::new(Arc::clone(&shared));
+        member.heartbeat().await?;
+        Ok(ShareConsumer::spawn(shared, member))
+    }
+
+    fn spawn(shared: Arc<Shared>, member: Member) -> ShareConsumer {
+        let mut tasks = JoinSet::new();
+        tasks.spawn(member.run());
+        tasks.spawn(driver::track_leaders(Arc::clone(&shared)));
+        tasks.spawn(driver::run(Arc::clone(&shared)));
+        ShareConsumer { shared, tasks }
+    }
+
+    /// Requests up to `records_max` more records and returns the next event, or `None` after `timeout`. Cancel safe.
+    ///
+    /// The request stays in effect until the next call, so a call with a lower limit can return records that an earlier one requested.
+    /// After an error, the consumer acquires no more records, but it can still acknowledge and close.
+    pub async fn poll(&mut self, records_max: usize, timeout: Duration) -> Result<Option<ShareEvent>, ClientError> {
+        self.shared.update(|state| state.request(records_max));
+        let next = async {
+            loop {
+                if let Some(event) = lock(&self.shared.state).next_event()? {
+                    return Ok(event);
+                }
+                self.shared.wake_caller.notified().await;
+            }
+        };
+        tokio::time::timeout(timeout, next).await.ok().transpose()
+    }
+
+    /// Queues acknowledgements, which are sent as soon as possible. Only the first one for a delivery counts.
+    ///
+    /// A failure is reported as [`ShareEvent::Unconfirmed`], or by [`Self::close`].
+    pub fn acknowledge(&self, deliveries: &[ShareDelivery], outcome: AcknowledgeType) {
+        self.shared.update(|state| deliveries.iter().for_each(|delivery| state.acknowledge(delivery, outcome)));
+    }
+
+    /// Returns whether the consumer has an assignment, holds no records, and got none in its last fetch from each leader.
+    pub fn is_idle(&self) -> bool {
+        lock(&self.shared.state).is_idle()
+    }
+
+    /// Returns an error that currently prevents heartbeats or fetches. The consumer retries indefinitely.
+    pub fn retriable_error(&self) -> Option<ClientError> {
+        lock(&self.shared.state).retriable_error().map(ClientError::again)
+    }
+
+    /// Sends the pending acknowledgements, releases all other records and leaves the group.
+    ///
+    /// Fails if an acknowledgement was not confirmed and [`Self::poll`] has not reported that.
+    pub async fn close(mut self) -> Result<(), ClientError> {
+        self.shared.update(State::close);
+        // Only the driver ever returns.
+        self.tasks.join_next().await;
+        self.tasks.shutdown().await;
+        member::leave(&self.shared).await;
+        lock(&self.shared.state).take_unconfirmed().map_or(Ok(()), Err)
+    }
+}
+
+impl Shared {
+    fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let result = change(&mut lock(&self.state));
+        self.wake_driver.notify_one();
+        result
+    }
+}

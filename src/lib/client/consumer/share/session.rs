@@ -1,0 +1,269 @@
+//! One broker's share session: its epoch, its partitions and the records that it has locked.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use super::acquired::Origin;
+use super::{AcknowledgeType, PartitionKey, ShareDelivery, ShareEvent, ShareRecords};
+use crate::client::{ClientError, ErrorCode};
+use crate::types::{BrokerId, TopicPartition};
+use crate::wire::api::k78_share_fetch::{
+    AcknowledgementBatch, RequestForgottenTopic, RequestPartition, RequestTopic, ResponsePartition, ShareFetchRequest, ShareFetchResponse,
+};
+use crate::wire::api::k79_share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+
+const OPEN_EPOCH: i32 = 0;
+const CLOSE_EPOCH: i32 = -1;
+/// The acknowledge types that are not in [`AcknowledgeType`].
+const GAP: i8 = 0;
+const RENEW: i8 = 4;
+
+#[derive(Debug)]
+pub(super) enum Request {
+    Fetch(ShareFetchRequest),
+    Acknowledge(ShareAcknowledgeRequest),
+}
+
+/// A response without a top-level error.
+pub(super) enum Response {
+    Fetch(ShareFetchResponse),
+    Acknowledge(ShareAcknowledgeResponse),
+}
+
+/// The one request that a session may have outstanding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum InFlight {
+    Fetch { records_max: usize },
+    Acknowledge,
+    Renew,
+    Close,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Session {
+    /// The assigned partitions that this broker leads.
+    pub assigned: BTreeMap<PartitionKey, TopicPartition>,
+    pub in_flight: Option<InFlight>,
+    /// The id of the last fetch. Ids increase across sessions.
+    pub fetch_id: u64,
+    /// Whether the last fetch covered all assigned partitions and found nothing.
+    pub is_drained: bool,
+    /// Why the last fetch failed.
+    pub error: Option<ClientError>,
+    pub backoff_until: Option<Instant>,
+    epoch: i32,
+    /// The partitions of the last fetch.
+    fetched: BTreeSet<PartitionKey>,
+    locks: BTreeMap<PartitionKey, Locks>,
+    renew_interval: Duration,
+    renew_at: Option<Instant>,
+}
+
+/// The locked offsets of one partition.
+#[derive(Debug)]
+struct Locks {
+    tp: TopicPartition,
+    /// The fetch id of each offset that the caller has not acknowledged.
+    held: BTreeMap<i64, u64>,
+    /// Unsent acknowledgements: the last offset and the type, by first offset.
+    pending: BTreeMap<i64, (i64, i8)>,
+    /// If the request in flight names this partition, the number of records that it accepts or rejects.
+    sent: Option<usize>,
+}
+
+impl Session {
+    pub fn is_open(&self) -> bool {
+        self.epoch != OPEN_EPOCH || self.in_flight.is_some()
+    }
+
+    pub fn has_locks(&self) -> bool {
+        self.locks.values().any(|locks| !locks.is_empty())
+    }
+
+    pub fn acknowledge(&mut self, delivery: &ShareDelivery, outcome: AcknowledgeType) {
+        let (Origin { partition, fetch_id, .. }, offset) = (delivery.origin, delivery.offset().get());
+        if let Some(locks) = self.locks.get_mut(&partition).filter(|locks| locks.held.get(&offset) == Some(&fetch_id)) {
+            locks.held.remove(&offset);
+            locks.pending.insert(offset, (offset, outcome as i8));
+        }
+    }
+
+    /// Stops fetching and releases all unacknowledged records. The session closes once that is confirmed.
+    pub fn release_all(&mut self) {
+        self.assigned.clear();
+        for locks in self.locks.values_mut() {
+            let held = std::mem::take(&mut locks.held);
+            locks.pending.extend(held.into_keys().map(|offset| (offset, (offset, AcknowledgeType::Release as i8))));
+        }
+    }
+
+    /// Returns the renewal, acknowledgement or close request that is due, without group and member id.
+    pub fn acknowledge_request(&mut self, now: Instant) -> Option<ShareAcknowledgeRequest> {
+        if self.in_flight.is_some() || self.epoch == OPEN_EPOCH {
+            return None;
+        }
+        if self.locks.values().all(|locks| locks.held.is_empty()) {
+            self.renew_at = None;
+        }
+        // Renewals go separately, because one expired lock fails all acknowledgements for its partition.
+        let kind = if self.renew_at.take_if(|at| *at <= now).is_some() {
+            InFlight::Renew
+        } else if self.locks.values().any(|locks| !locks.pending.is_empty()) {
+            InFlight::Acknowledge
+        } else if self.assigned.is_empty() && !self.has_locks() {
+            InFlight::Close
+        } else {
+            return None;
+        };
+        self.in_flight = Some(kind);
+        let is_renew_ack = kind == InFlight::Renew;
+        Some(ShareAcknowledgeRequest {
+            share_session_epoch: if kind == InFlight::Close { CLOSE_EPOCH } else { self.epoch },
+            is_renew_ack,
+            topics: by_topic(self.locks.iter_mut().filter_map(|(key, locks)| Some((*key, locks.send(is_renew_ack)?)))),
+            ..ShareAcknowledgeRequest::default()
+        })
+    }
+
+    pub fn fetch_request(&mut self, fetch_id: u64, records_max: usize, template: ShareFetchRequest) -> ShareFetchRequest {
+        (self.fetch_id, self.in_flight) = (fetch_id, Some(InFlight::Fetch { records_max }));
+        self.locks.retain(|key, locks| self.assigned.contains_key(key) || !locks.is_empty());
+        for (key, tp) in &self.assigned {
+            self.locks.entry(*key).or_insert_with(|| Locks { tp: tp.clone(), held: BTreeMap::new(), pending: BTreeMap::new(), sent: None });
+        }
+        let previous = std::mem::replace(&mut self.fetched, self.assigned.keys().copied().collect());
+        let forget = |&(topic_id, index): &PartitionKey| RequestForgottenTopic { topic_id, partitions: vec![index] };
+        let max_records = i32::try_from(records_max).unwrap_or(i32::MAX);
+        ShareFetchRequest {
+            share_session_epoch: self.epoch,
+            max_records,
+            batch_size: max_records,
+            topics: by_topic(self.fetched.iter().map(|key| (*key, Vec::new()))),
+            forgotten_topics_data: previous.difference(&self.fetched).map(forget).collect(),
+            ..template
+        }
+    }
+
+    /// Returns the records or the error of each partition that has either.
+    pub fn on_fetched(
+        &mut self,
+        now: Instant,
+        broker: BrokerId,
+        response: ShareFetchResponse,
+        check_crcs: bool,
+    ) -> Vec<Result<ShareRecords, ClientError>> {
+        let mut results = Vec::new();
+        for topic in response.responses {
+            for data in topic.partitions.into_iter().filter(|data| data.error_code != 0 || !data.acquired_records.is_empty()) {
+                let origin = Origin { broker, partition: (topic.topic_id, data.partition_index), fetch_id: self.fetch_id };
+                results.extend(self.locks.get_mut(&origin.partition).map(|locks| locks.acquire(origin, data, check_crcs)));
+            }
+        }
+        (self.error, self.is_drained) = (None, results.is_empty() && self.assigned.keys().eq(&self.fetched));
+        self.complete(now, response.acquisition_lock_timeout_ms);
+        results
+    }
+
+    /// Returns an event for each partition whose acknowledgements or renewals failed.
+    pub fn on_acknowledged(&mut self, now: Instant, response: &ShareAcknowledgeResponse) -> Vec<ShareEvent> {
+        let mut events = Vec::new();
+        for ((topic_id, index), locks) in &mut self.locks {
+            let Some(mut count) = locks.sent.take() else { continue };
+            let mut results = response.responses.iter().filter(|topic| topic.topic_id == *topic_id).flat_map(|topic| &topic.partitions);
+            let (code, message) = results
+                .find(|result| result.partition_index == *index)
+                .map_or((ErrorCode::UnknownServerError.code(), None), |result| (result.error_code, result.error_message.clone()));
+            if let Err(error) = ClientError::check(|| locks.tp.to_string(), code, message) {
+                if self.in_flight == Some(InFlight::Renew) {
+                    count = std::mem::take(&mut locks.held).len();
+                }
+                events.extend(locks.unconfirmed(count, &error));
+            }
+        }
+        self.complete(now, response.acquisition_lock_timeout_ms);
+        events
+    }
+
+    /// Starts over after a failed request. The broker releases the locks of a lost session.
+    pub fn on_lost(&mut self, error: &ClientError) -> Vec<ShareEvent> {
+        let lost = |locks: &Locks| locks.unconfirmed(locks.held.len() + locks.pending_count() + locks.sent.unwrap_or(0), error);
+        let events = self.locks.values().filter_map(lost).collect();
+        self.reset();
+        events
+    }
+
+    fn complete(&mut self, now: Instant, lock_timeout_ms: i32) {
+        if self.in_flight.take() == Some(InFlight::Close) {
+            return self.reset();
+        }
+        self.epoch = self.epoch.checked_add(1).unwrap_or(1);
+        if let Ok(ms @ 1..) = u64::try_from(lock_timeout_ms) {
+            self.renew_interval = Duration::from_millis(ms) / 3;
+        }
+        let renew_at = now + self.renew_interval.max(Duration::from_millis(100));
+        self.renew_at = Some(self.renew_at.map_or(renew_at, |earlier| earlier.min(renew_at)));
+    }
+
+    fn reset(&mut self) {
+        *self = Session { assigned: std::mem::take(&mut self.assigned), fetch_id: self.fetch_id, ..Session::default() };
+    }
+}
+
+impl Locks {
+    fn is_empty(&self) -> bool {
+        self.held.is_empty() && self.pending.is_empty() && self.sent.is_none()
+    }
+
+    /// Counts the pending accepts and rejects. Losing a release or a gap changes nothing for the caller.
+    fn pending_count(&self) -> usize {
+        self.pending.values().filter(|(_, kind)| ![GAP, AcknowledgeType::Release as i8].contains(kind)).count()
+    }
+
+    fn unconfirmed(&self, count: usize, error: &ClientError) -> Option<ShareEvent> {
+        (count > 0).then(|| ShareEvent::Unconfirmed { tp: self.tp.clone(), count, error: error.again() })
+    }
+
+    fn acquire(&mut self, origin: Origin, mut data: ResponsePartition, check_crcs: bool) -> Result<ShareRecords, ClientError> {
+        ClientError::check(|| self.tp.to_string(), data.error_code, data.error_message)?;
+        data.acquired_records.sort_by_key(|range| range.first_offset);
+        let batches = data.records.bytes().cloned().unwrap_or_default();
+        let records = ShareRecords::decode(&self.tp, origin, batches, &data.acquired_records, check_crcs)?;
+        for delivery in records.deliveries() {
+            // If the lock of an earlier delivery has expired, this one replaces it.
+            self.pending.remove(&delivery.offset().get());
+            self.held.insert(delivery.offset().get(), origin.fetch_id);
+        }
+        self.pending.extend(records.gaps(&data.acquired_records).into_iter().map(|(first, last)| (first, (last, GAP))));
+        Ok(records)
+    }
+
+    /// Returns the renewals or the pending acknowledgements, if there are any, with adjacent ones merged.
+    fn send(&mut self, is_renewal: bool) -> Option<Vec<AcknowledgementBatch>> {
+        let (count, ranges) = match is_renewal {
+            true => (0, self.held.keys().map(|offset| (*offset, (*offset, RENEW))).collect()),
+            false => (self.pending_count(), std::mem::take(&mut self.pending)),
+        };
+        let mut batches: Vec<AcknowledgementBatch> = Vec::new();
+        for (first_offset, (last_offset, kind)) in ranges {
+            match batches.last_mut().filter(|batch| batch.last_offset + 1 == first_offset && batch.acknowledge_types == [kind]) {
+                Some(batch) => batch.last_offset = last_offset,
+                None => batches.push(AcknowledgementBatch { first_offset, last_offset, acknowledge_types: vec![kind] }),
+            }
+        }
+        self.sent = (!batches.is_empty()).then_some(count);
+        self.sent.map(|_| batches)
+    }
+}
+
+/// Groups sorted partitions by topic.
+fn by_topic(partitions: impl Iterator<Item = (PartitionKey, Vec<AcknowledgementBatch>)>) -> Vec<RequestTopic> {
+    let mut topics: Vec<RequestTopic> = Vec::new();
+    for ((topic_id, partition_index), acknowledgement_batches) in partitions {
+        let partition = RequestPartition { partition_index, acknowledgement_batches };
+        match topics.last_mut().filter(|topic| topic.topic_id == topic_id) {
+            Some(topic) => topic.partitions.push(partition),
+            None => topics.push(RequestTopic { topic_id, partitions: vec![partition] }),
+        }
+    }
+    topics
+}
