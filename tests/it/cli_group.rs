@@ -503,10 +503,9 @@ fn a_group_of_another_type_is_not_taken_for_dead() {
         (&["kick", "app", "--all", "-y"][..], "is a streams group"),
         (&["reset", "app", "--to", "0", "-t", "t", "--dry-run"], "is Stable and has active members"),
         (&["delete", "app", "--dry-run"], "NON_EMPTY_GROUP"),
-        (&["export", "queue"], "is a share group"),
-        (&["forget", "queue", "t", "--dry-run"], "is a share group"),
-        (&["reset", "queue", "--to", "0", "-t", "t", "--dry-run"], "is a share group"),
-        (&["reset", "other", "--to", "group:queue", "--dry-run"], "is a share group"),
+        (&["export", "queue"], "has no committed offsets"),
+        (&["forget", "queue", "t", "--dry-run"], "has no committed offsets"),
+        (&["reset", "other", "--to", "group:queue", "--dry-run"], "has no committed offsets"),
         (&["describe", "none"], "group 'none' does not exist"),
     ] {
         let did = klog(&way.node, &[&["group"], words].concat(), b"");

@@ -51,6 +51,10 @@ pub enum ToolErrorKind {
     RecordRejected,
     /// The checkpoint group belongs to another application.
     GroupInUse,
+    /// The group has members.
+    GroupActive,
+    /// An offset reset selects no partition.
+    NothingToReset,
     /// The group does not support offset commits.
     UnsupportedGroupType,
     /// An offset precedes all retained offset syncs and cannot be translated.

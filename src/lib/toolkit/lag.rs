@@ -89,9 +89,9 @@ fn lag_of(start: Offset, end: Offset, committed: Offset) -> i64 {
 }
 
 /// Returns the error for a share group, which has no committed offsets.
-pub fn share_group_error(group: &str) -> ToolError {
-    let message = format!("group '{group}' is a share group: klog cannot read or change its offsets");
-    ToolError::new(ToolErrorKind::UnsupportedGroupType, message).hint("use Kafka's kafka-share-groups.sh")
+pub(super) fn share_group_error(group: &str) -> ToolError {
+    let message = format!("group '{group}' is a share group: its offsets cannot be mirrored");
+    ToolError::new(ToolErrorKind::UnsupportedGroupType, message).hint("exclude it from --groups")
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ pub mod copy;
 mod endpoint;
 mod error;
 pub mod format;
+pub mod groups;
 pub mod lag;
 pub mod listeners;
 pub mod mirror;
@@ -16,6 +17,7 @@ pub mod offsets;
 pub mod properties;
 pub mod reassignment;
 mod reporter;
+pub mod reset;
 pub mod retention;
 pub mod topic_config;
 

@@ -5,20 +5,20 @@ use crate::cmd::group;
 
 const YES: Flag = switch("yes", "Do not ask for confirmation").short('y');
 const DRY: Flag = switch("dry-run", "Show the changes without making them");
-const GROUP: Flag = plain("group", "GROUP", "Consumer group ID").live(Live::Groups).required();
-const GROUPS: Flag = plains("group", "GROUP", "Consumer group IDs").live(Live::Groups);
+const GROUP: Flag = plain("group", "GROUP", "Group ID").live(Live::Groups).required();
+const GROUPS: Flag = plains("group", "GROUP", "Group IDs").live(Live::Groups);
 const REGEX: Flag = switch("regex", "Treat names as regular expressions\nEach must match a whole name.").short('r');
 
 pub const VERB: Verb = Verb {
     name: "group",
-    about: "Inspect consumer groups and manage their committed offsets",
+    about: "Inspect consumer and share groups and manage their offsets",
     more: "",
     examples: &[
         ("klog group describe billing", "Show the members and the lag of each partition"),
         ("klog group reset billing --to @-1h --dry-run", "Preview a reset to one hour ago"),
     ],
     flags: &[],
-    verbs: &[LIST, DESCRIBE, RESET, EXPORT, DELETE, FORGET, KICK],
+    verbs: &[LIST, DESCRIBE, RESET, EXPORT, DELETE, FORGET, KICK, CONFIG],
     run: None,
 };
 
@@ -36,7 +36,8 @@ const DESCRIBE: Verb = Verb {
     name: "describe",
     about: "Show members, assignments, committed offsets and lag",
     more: "Lag is the last stable offset minus the committed offset. It includes transaction markers, aborted records and records \
-           removed by compaction. Unknown lag is shown as '-'.",
+           removed by compaction. Unknown lag is shown as '-'.\n\n\
+           For a share group, COMMITTED is the start offset, and lag counts the offsets that are not yet accepted or archived.",
     examples: &[("klog group describe billing --watch", "Watch the lag")],
     flags: &[GROUPS.required(), REGEX, switch("watch", "Refresh every two seconds")],
     verbs: &[],
@@ -132,4 +133,42 @@ const KICK: Verb = Verb {
     ],
     verbs: &[],
     run: Some(group::remove::kick),
+};
+
+const CONFIG: Verb = Verb {
+    name: "config",
+    about: "Show and change group configs",
+    more: "Configs can be set before the group exists, and remain after it is deleted.",
+    examples: &[("klog group config set workers share.isolation.level=read_committed", "Hide aborted records from a share group")],
+    flags: &[],
+    verbs: &[
+        Verb {
+            name: "get",
+            about: "Show config values and their sources",
+            more: "",
+            examples: &[("klog group config get workers", "Show all configs of the group")],
+            flags: &[GROUP, plains("key", "KEY", "Config keys [default: all]")],
+            verbs: &[],
+            run: Some(group::config::get),
+        },
+        Verb {
+            name: "set",
+            about: "Set group configs",
+            more: "",
+            examples: &[("klog group config set workers share.delivery.count.limit=10", "Deliver each record up to ten times")],
+            flags: &[GROUP, plains("value", "KEY=VALUE", "Config keys and values").required(), DRY],
+            verbs: &[],
+            run: Some(group::config::set),
+        },
+        Verb {
+            name: "unset",
+            about: "Reset group configs to their defaults",
+            more: "",
+            examples: &[("klog group config unset workers share.delivery.count.limit", "Use the broker's delivery limit")],
+            flags: &[GROUP, plains("key", "KEY", "Config keys").required(), DRY],
+            verbs: &[],
+            run: Some(group::config::unset),
+        },
+    ],
+    run: None,
 };

@@ -44,6 +44,8 @@ const NEEDS: &[Needs] = {
         (&["group list", "group describe", "group export"], &[(Topic, "describe"), (Group, "describe")], ""),
         (&["group reset", "group kick"], &[(Topic, "read"), (Group, "read")], ""),
         (&["group delete", "group forget"], &[(Topic, "read"), (Group, "delete")], ""),
+        (&["group config get"], &[(Group, "describe-configs")], ""),
+        (&["group config"], &[(Group, "alter-configs")], ""),
         (&["txn abort"], &[(Topic, "read"), (Txn, "write"), (Cluster, "alter")], ""),
         (&["txn"], &[(Topic, "read"), (Txn, "describe")], ""),
         (&["cluster info", "cluster quorum", "user list", "acl list"], &[(Cluster, "describe")], ""),

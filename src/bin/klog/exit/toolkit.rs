@@ -29,6 +29,8 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::NoTopicsLeft => Failure::failed("failed", message),
             ToolErrorKind::RecordRejected => Failure::failed("not_stored", message),
             ToolErrorKind::GroupInUse => Failure::failed("group_in_use", message),
+            ToolErrorKind::GroupActive => Failure::failed("group_active", message),
+            ToolErrorKind::NothingToReset => Failure::failed("nothing_to_reset", message),
             ToolErrorKind::UnsupportedGroupType => Failure::failed("group_type", message),
             ToolErrorKind::OffsetTooOld => Failure::failed("position_unknown", message),
             ToolErrorKind::Cancelled => Failure::failed("interrupted", message),

@@ -1,7 +1,7 @@
 //! The outcome of many things asked for at once: what worked is shown, what did not is told with its reason, and one failure makes
 //! the whole command fail.
 
-pub use klog::toolkit::format::text::list_of;
+pub use klog::toolkit::format::text::{count_of, list_of};
 use serde_json::{Value, json};
 
 use crate::exit::{self, FAILED, Silent};
@@ -61,11 +61,6 @@ impl Report {
 /// `-` where there is nothing to show.
 pub fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
-}
-
-/// `1 record`, `2 records`.
-pub fn count_of(count: u64, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Formats node ids as "node 1" or "nodes 1,2".

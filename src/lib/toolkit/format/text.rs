@@ -8,6 +8,11 @@ pub fn list_of(items: impl IntoIterator<Item = impl ToString>) -> String {
     if items.is_empty() { "-".to_owned() } else { items.join(",") }
 }
 
+/// `1 record`, `2 records`.
+pub fn count_of(count: u64, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
 /// Returns the start of some input, for a message.
 pub(super) fn excerpt(bytes: &[u8]) -> String {
     const BYTES_MAX: usize = 200;

@@ -1,18 +1,18 @@
 //! `klog group describe`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::GroupMember;
+use klog::client::{GroupKind, GroupMember};
+use klog::toolkit::groups::{GroupState, PartitionLag, fetch_lags};
 use klog::toolkit::lag::LagSnapshot;
 use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
-use super::{Described, described, fetch_lags, find, tell_uncounted};
+use super::{described, find};
 use crate::exit;
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{Report, list_of, or_dash};
 use crate::output::{self, Talk, is_abandoned};
 use crate::session::Session;
 
@@ -44,17 +44,15 @@ fn show(session: &Session, matches: &ArgMatches, talk: Talk) -> anyhow::Result<(
     const HEADERS: &[&str] = &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
     let mut report = Report::new(talk, "groups", HEADERS);
     let (mut found, mut failed) = (Vec::new(), Vec::new());
-    for (name, group) in described(session, matches, &groups)? {
+    for (name, group) in described(session, matches, &groups) {
         match group {
             Ok(group) => found.push(group),
             Err(error) => failed.push((name, error)),
         }
     }
-    let tps: BTreeSet<TopicPartition> = found.iter().flat_map(Described::partitions).collect();
-    let lags = fetch_lags(session, &tps, talk)?;
+    let lags = session.wait(fetch_lags(&session.client, &Vec::from_iter(&found), &talk))?;
     for group in &found {
         add(&mut report, group, &lags, talk.json);
-        tell_uncounted(&lags, group, talk);
     }
     for (name, error) in failed {
         report.fail(json!({ "group": name }), error);
@@ -69,19 +67,15 @@ fn show(session: &Session, matches: &ArgMatches, talk: Talk) -> anyhow::Result<(
     outcome
 }
 
-fn add(report: &mut Report, group: &Described, lags: &LagSnapshot, json: bool) {
-    let owners: BTreeMap<&TopicPartition, &GroupMember> =
-        group.info.members.iter().flat_map(|member| member.assigned.iter().map(move |tp| (tp, member))).collect();
+fn add(report: &mut Report, group: &GroupState, lags: &LagSnapshot, json: bool) {
     let mut objects = Vec::new();
-    for tp in group.partitions() {
-        let committed = group.committed.get(&tp).map(|committed| committed.offset);
-        let lag = committed.and_then(|committed| lags.lag(&tp, committed));
-        let (end, owner) = (lags.end(&tp), owners.get(&tp));
+    for PartitionLag { tp, committed: commit, end, lag, members } in group.rows(lags) {
+        let committed = commit.map(|commit| commit.offset);
         if json {
             objects.push(json!({
                 "topic": tp.topic.as_str(), "partition": tp.partition.get(), "committed": committed.map(|offset| offset.get()),
-                "end": end.map(|offset| offset.get()), "lag": lag, "member": owner.map(|member| &member.id),
-                "metadata": group.committed.get(&tp).map(|committed| &committed.metadata),
+                "end": end.map(|offset| offset.get()), "lag": lag, "member": members.last().map(|member| &member.id),
+                "metadata": commit.map(|commit| &commit.metadata),
             }));
             continue;
         }
@@ -92,9 +86,9 @@ fn add(report: &mut Report, group: &Described, lags: &LagSnapshot, json: bool) {
             or_dash(committed),
             or_dash(end),
             or_dash(lag),
-            or_dash(owner.map(|member| &member.id)),
-            or_dash(owner.map(|member| &member.client_id)),
-            or_dash(owner.map(|member| &member.host)),
+            list_of(members.iter().map(|member| &member.id)),
+            list_of(members.iter().map(|member| &member.client_id)),
+            list_of(members.iter().map(|member| &member.host)),
         ];
         report.add(row, Value::Null);
     }
@@ -109,16 +103,16 @@ fn add(report: &mut Report, group: &Described, lags: &LagSnapshot, json: bool) {
         let info = &group.info;
         let object = json!({
             "group": info.group, "state": info.state, "type": info.kind.as_str(), "protocol": info.protocol, "protocol_type": info.protocol_type,
-            "coordinator": info.coordinator.get(), "lag": lags.total(&group.committed), "partitions": objects,
+            "coordinator": info.coordinator.get(), "lag": group.total_lag(lags), "partitions": objects,
             "members": info.members_count().map(|_| info.members.iter().map(member).collect::<Vec<_>>()),
         });
         report.add(Vec::new(), object);
     }
 }
 
-fn show_members(groups: &[Described], talk: Talk) -> anyhow::Result<()> {
+fn show_members(groups: &[GroupState], talk: Talk) -> anyhow::Result<()> {
     let mut rows = Vec::new();
-    for Described { info, .. } in groups {
+    for GroupState { info, .. } in groups {
         for member in &info.members {
             rows.push(vec![
                 info.group.clone(),
@@ -127,7 +121,7 @@ fn show_members(groups: &[Described], talk: Talk) -> anyhow::Result<()> {
                 or_dash(member.instance_id.as_ref()),
                 member.client_id.clone(),
                 member.host.clone(),
-                or_dash(info.is_of_consumers().then_some(member.assigned.len())),
+                or_dash((info.is_of_consumers() || info.kind == GroupKind::Share).then_some(member.assigned.len())),
             ]);
         }
         if info.members.is_empty() {

@@ -1,6 +1,7 @@
 //! `klog group export`.
 
 use clap::ArgMatches;
+use klog::toolkit::groups::fetch_offsets;
 use serde_json::json;
 
 use crate::exit::Failure;
@@ -12,7 +13,7 @@ use crate::session::Session;
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let group = text(matches, "group").unwrap_or_default();
     let session = Session::open(matches, talk)?;
-    let committed = super::positions(&session, group)?;
+    let committed = session.wait(fetch_offsets(&session.client.admin(), group))?;
     if committed.is_empty() {
         let failure = Failure::failed("nothing_committed", format!("group '{group}' has no committed offsets"));
         return Err(failure

@@ -1,12 +1,11 @@
 //! `klog group list`.
 
-use std::collections::BTreeSet;
-
 use clap::ArgMatches;
-use klog::types::TopicPartition;
+use klog::client::GroupKind;
+use klog::toolkit::groups::fetch_lags;
 use serde_json::json;
 
-use super::{Described, are_typed, described, fetch_lags, find, tell_uncounted};
+use super::{are_typed, described, find};
 use crate::output::Talk;
 use crate::output::report::{Report, or_dash};
 use crate::session::Session;
@@ -23,15 +22,13 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         missing.into_iter().for_each(|missing| report.fail(json!({ "group": missing.name }), missing.failure));
         return report.finish();
     }
-    let described = described(&session, matches, &groups)?;
+    let described = described(&session, matches, &groups);
     let shown = described.iter().filter(|_| !names_only).filter_map(|(_, group)| group.as_ref().ok());
-    let tps: BTreeSet<TopicPartition> = shown.clone().flat_map(Described::partitions).collect();
-    let lags = fetch_lags(&session, &tps, talk)?;
-    shown.for_each(|group| tell_uncounted(&lags, group, talk));
+    let lags = session.wait(fetch_lags(&session.client, &Vec::from_iter(shown), &talk))?;
     let headers = &["group", "state", "type", "protocol", "members", "lag", "coordinator"];
     let mut report = Report::new(talk, "groups", if names_only { &headers[..1] } else { headers });
     for (name, group) in described {
-        let Described { info, committed } = match group {
+        let group = match group {
             Ok(group) => group,
             Err(error) => {
                 report.fail(json!({ "group": name }), error);
@@ -42,10 +39,11 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             report.add(vec![name.clone()], json!({ "group": name }));
             continue;
         }
-        let lag = lags.total(&committed);
+        let (info, lag) = (&group.info, group.total_lag(&lags));
         let kind = info.kind.as_str();
         let protocol = Some(info.protocol.clone()).filter(|protocol| !protocol.is_empty());
-        let of_whom = if info.is_of_consumers() { String::new() } else { format!("{}/", info.protocol_type) };
+        let of_whom =
+            if info.is_of_consumers() || info.kind == GroupKind::Share { String::new() } else { format!("{}/", info.protocol_type) };
         let row = vec![
             name.clone(),
             info.state.clone(),

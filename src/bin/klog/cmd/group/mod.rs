@@ -1,44 +1,27 @@
 //! `klog group`: what its verbs share.
 
+pub mod config;
 pub mod describe;
 pub mod export;
 pub mod list;
 pub mod remove;
 pub mod reset;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use clap::ArgMatches;
-use klog::client::{ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, GroupListing, together};
-use klog::toolkit::lag::{LagSnapshot, share_group_error};
-use klog::types::{TopicName, TopicPartition};
+use klog::client::{ClientError, ErrorCode, GroupListing};
+use klog::toolkit::groups::{self, GroupState};
 
 use crate::cmd::topic::Missing;
 use crate::exit::Failure;
 use crate::flags::{names, patterns};
-use crate::output::Talk;
-use crate::output::report::count_of;
 use crate::session::Session;
 
-/// The state of a group that does not exist.
-pub const DEAD: &str = "Dead";
-/// The code of a failure for such a one.
+/// The error code for a group that does not exist.
 const UNKNOWN: &str = "unknown_group";
 
 /// A group that was named and is not there.
 pub fn unknown(group: &str) -> Failure {
     Failure::failed(UNKNOWN, format!("group '{group}' does not exist")).hint("list groups with 'klog group list'")
-}
-
-/// What a group has committed; an error for a share group.
-fn positions(session: &Session, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, CommittedOffset>> {
-    let admin = session.client.admin();
-    let committed = session.wait(admin.group_offsets(group, None))?;
-    let is_share = || {
-        let described = session.wait(admin.describe_groups(&[group.to_owned()]));
-        described.into_iter().flatten().any(|(_, info)| info.is_ok_and(|info| info.kind == GroupKind::Share))
-    };
-    if committed.is_empty() && is_share() { Err(share_group_error(group).into()) } else { Ok(committed) }
 }
 
 /// The groups of all brokers.
@@ -71,56 +54,13 @@ pub fn find(session: &Session, matches: &ArgMatches) -> anyhow::Result<(Vec<Stri
     Ok((found, missing))
 }
 
-/// A group that is there, and what it has committed.
-struct Described {
-    info: GroupInfo,
-    committed: BTreeMap<TopicPartition, CommittedOffset>,
-}
-
-impl Described {
-    /// All that were committed or are assigned.
-    fn partitions(&self) -> BTreeSet<TopicPartition> {
-        let assigned = self.info.members.iter().flat_map(|member| &member.assigned);
-        self.committed.keys().chain(assigned).cloned().collect()
-    }
-}
-
-/// Each of these groups, or why not. One that was only listed may be gone by now, and is left out then.
-fn described(session: &Session, matches: &ArgMatches, groups: &[String]) -> Result<Vec<(String, anyhow::Result<Described>)>, ClientError> {
-    let admin = session.client.admin();
-    let with_positions = async |(name, info): (String, Result<GroupInfo, ClientError>)| {
-        let described = async {
-            let (info, committed) = (info?, admin.group_offsets(&name, None).await?);
-            if info.state == DEAD && committed.is_empty() { Err(unknown(&name).into()) } else { Ok(Described { info, committed }) }
-        };
-        (name.clone(), described.await)
-    };
-    let infos = session.wait(admin.describe_groups(groups))?;
-    let mut each = session.wait(together(infos.into_iter().map(with_positions)));
+/// Describes groups. Omits those that were deleted after they were listed.
+fn described(session: &Session, matches: &ArgMatches, names: &[String]) -> Vec<(String, anyhow::Result<GroupState>)> {
+    let existing = |group: GroupState| if group.exists() { Ok(group) } else { Err(unknown(&group.info.group).into()) };
     let is_gone = |error: &anyhow::Error| [UNKNOWN, ErrorCode::GroupIdNotFound.name()].contains(&crate::exit::explain(error).code);
-    each.retain(|(_, described)| are_typed(matches) || !described.as_ref().is_err_and(is_gone));
-    Ok(each)
-}
-
-/// Fetches the watermarks of these partitions, and warns if some are unavailable.
-fn fetch_lags(session: &Session, tps: &BTreeSet<TopicPartition>, talk: Talk) -> Result<LagSnapshot, ClientError> {
-    let topics: BTreeSet<&TopicName> = tps.iter().map(|tp| &tp.topic).collect();
-    let names: Vec<TopicName> = topics.into_iter().cloned().collect();
-    if names.is_empty() {
-        return Ok(LagSnapshot::default());
-    }
-    let cluster = session.wait(session.client.metadata(klog::client::Topics::Named(&names)))?;
-    let lags = session.wait(LagSnapshot::fetch(&session.client.admin(), &cluster, tps))?;
-    if let Some((count, why)) = lags.unavailable(&cluster) {
-        talk.warn(format!("cannot compute lag for {}: {why}", count_of(count as u64, "partition")));
-    }
-    Ok(lags)
-}
-
-fn tell_uncounted(lags: &LagSnapshot, group: &Described, talk: Talk) {
-    let count = lags.uncounted(&group.info, &group.committed);
-    if 0 < count && lags.total(&group.committed).is_some() {
-        let (name, records) = (&group.info.group, count_of(count, "record"));
-        talk.warn(format!("the lag of group '{name}' excludes {records} in partitions without a committed offset"));
-    }
+    let results = session.wait(groups::describe(&session.client.admin(), names)).into_iter();
+    results
+        .map(|(name, group)| (name, group.map_err(anyhow::Error::from).and_then(existing)))
+        .filter(|(_, group)| are_typed(matches) || !group.as_ref().is_err_and(is_gone))
+        .collect()
 }

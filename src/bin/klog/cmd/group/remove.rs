@@ -1,11 +1,12 @@
 //! `klog group delete`, `forget` and `kick`.
 
 use clap::ArgMatches;
-use klog::client::{ClientError, ErrorCode, GroupMember, together};
+use klog::client::{ClientError, ErrorCode, GroupInfo, GroupKind, GroupMember, together};
+use klog::toolkit::groups::{DEAD, GroupState, fetch_offsets};
 use klog::types::{TopicName, TopicPartition};
 use serde_json::json;
 
-use super::{DEAD, find, unknown};
+use super::{find, unknown};
 use crate::exit::Failure;
 use crate::exit::advice::word;
 use crate::flags::{names, text};
@@ -33,7 +34,7 @@ pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     } else if !groups.is_empty() {
         let yes = matches.get_flag("yes");
         let (admin, watched) = (session.client.admin(), if yes { &[] } else { &groups[..] });
-        let positions = || session.wait(together(watched.iter().map(async |group| admin.group_offsets(group, None).await.ok())));
+        let positions = || session.wait(together(watched.iter().map(async |group| fetch_offsets(&admin, group).await.ok())));
         let before = positions();
         session.confirm(talk, &format!("Delete {} and all committed offsets?", groups.join(", ")), yes)?;
         let mut both = before.into_iter().zip(positions()).zip(watched);
@@ -59,8 +60,14 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let topics = names(matches, "topic");
     let session = Session::open(matches, talk)?;
     let admin = session.client.admin();
-    let committed = super::positions(&session, group)?;
-    let tps: Vec<TopicPartition> = committed.keys().filter(|tp| topics.contains(&tp.topic.as_str())).cloned().collect();
+    let info = session.wait(admin.describe_groups(&[group.to_owned()]))?.pop().map(|(_, info)| info).transpose();
+    let share = info.iter().flatten().find(|info| info.kind == GroupKind::Share).cloned();
+    let is_share = share.is_some();
+    let mut tps = match share {
+        Some(info) => Vec::from_iter(session.wait(GroupState::with_offsets(&admin, info))?.partitions()),
+        None => session.wait(admin.group_offsets(group, None))?.into_keys().collect(),
+    };
+    tps.retain(|tp| topics.contains(&tp.topic.as_str()));
     let mut report = Report::new(talk, "partitions", &["group", "topic", "partition", "result"]);
     let row = |tp: &TopicPartition, result: &str| vec![group.to_owned(), tp.topic.to_string(), tp.partition.to_string(), result.to_owned()];
     let object = |tp: &TopicPartition| json!({ "group": group, "topic": tp.topic.as_str(), "partition": tp.partition.get() });
@@ -76,16 +83,11 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     }
     if talk.dry {
-        let described = session.wait(admin.describe_groups(&[group.to_owned()]))?;
-        let info = described.into_iter().next().map(|(_, info)| info).transpose()?;
+        let info = info?;
         for tp in &tps {
-            let reads = |member: &GroupMember| {
-                member.topics.iter().any(|topic| topic == tp.topic.as_str()) || member.assigned.iter().any(|has| has.topic == tp.topic)
-            };
-            // Members that are not known may read anything.
-            match info.as_ref().is_some_and(|info| info.members_count().is_none() || info.members.iter().any(reads)) {
-                true => report.fail(object(tp), ClientError::broker(tp.to_string(), ErrorCode::GroupSubscribedToTopic, None)),
-                false => report.add(row(tp, "would be forgotten"), object(tp)),
+            match info.as_ref().and_then(|info| forget_error(info, &tp.topic)) {
+                Some(code) => report.fail(object(tp), ClientError::broker(tp.to_string(), code, None)),
+                None => report.add(row(tp, "would be forgotten"), object(tp)),
             }
         }
     } else if !tps.is_empty() {
@@ -94,7 +96,11 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             &format!("Delete the committed offsets of group '{group}' for {}?", count_of(tps.len() as u64, "partition")),
             matches.get_flag("yes"),
         )?;
-        for (tp, outcome) in session.wait(admin.delete_group_offsets(group, &tps))? {
+        let outcomes = match is_share {
+            true => session.wait(admin.delete_share_group_offsets(group, &tps))?,
+            false => session.wait(admin.delete_group_offsets(group, &tps))?,
+        };
+        for (tp, outcome) in outcomes {
             match outcome {
                 Ok(()) => report.add(row(&tp, "forgotten"), object(&tp)),
                 Err(error) => report.fail(object(&tp), error),
@@ -102,6 +108,18 @@ pub fn forget(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         }
     }
     report.finish()
+}
+
+/// Predicts the error with which the coordinator would refuse to delete a topic's offsets.
+fn forget_error(info: &GroupInfo, topic: &TopicName) -> Option<ErrorCode> {
+    if info.kind == GroupKind::Share {
+        return (info.members_count() != Some(0)).then_some(ErrorCode::NonEmptyGroup);
+    }
+    let reads = |member: &GroupMember| {
+        member.topics.iter().any(|name| name == topic.as_str()) || member.assigned.iter().any(|tp| tp.topic == *topic)
+    };
+    // Unknown members may read any topic.
+    (info.members_count().is_none() || info.members.iter().any(reads)).then_some(ErrorCode::GroupSubscribedToTopic)
 }
 
 /// Puts members out.
@@ -119,7 +137,7 @@ pub fn kick(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         if info.state == DEAD {
             return Err(unknown(group).into());
         }
-        if info.members_count().is_none() {
+        if info.members_count().is_none() || (info.kind == GroupKind::Share && !info.members.is_empty()) {
             let message = format!("cannot remove members: group '{group}' is a {} group", info.kind.as_str());
             return Err(Failure::failed("group_type", message).hint("stop the application instead").into());
         }

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use klog::client::{Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, Isolation, TopicInfo, Topics, together};
+use klog::client::{Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, Isolation, TopicInfo, Topics, together};
 use klog::cluster::{Cluster, Home, NodeState, Status};
+use klog::toolkit::groups::GroupState;
 use klog::toolkit::lag::LagSnapshot;
 use klog::toolkit::offsets::Watermarks;
 use klog::types::{BrokerId, TopicPartition};
@@ -162,6 +163,8 @@ async fn sizes(admin: &Admin, topics: &[&TopicInfo]) -> Result<BTreeMap<TopicPar
 struct Said {
     info: Option<GroupInfo>,
     committed: BTreeMap<TopicPartition, CommittedOffset>,
+    /// Set for a share group, whose lag does not follow from its offsets.
+    share: Option<GroupState>,
     /// Why its positions are not known.
     problem: Option<ClientError>,
 }
@@ -170,8 +173,15 @@ async fn describe(admin: &Admin, group: String) -> (String, Said) {
     let names = [group.clone()];
     let (info, committed) = tokio::join!(admin.describe_groups(&names), admin.group_offsets(&group, None));
     let info = info.ok().and_then(|each| each.into_iter().next()).and_then(|(_, info)| info.ok());
+    let (committed, share) = match info.as_ref().filter(|info| info.kind == GroupKind::Share) {
+        Some(info) => match GroupState::with_offsets(admin, info.clone()).await {
+            Ok(share) => (Ok(share.committed.clone()), Some(share)),
+            Err(error) => (Err(error), None),
+        },
+        None => (committed, None),
+    };
     let (committed, problem) = committed.map_or_else(|error| (BTreeMap::new(), Some(error)), |committed| (committed, None));
-    (group, Said { info, committed, problem })
+    (group, Said { info, committed, share, problem })
 }
 
 async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<String, GroupLook>, ClientError> {
@@ -184,7 +194,7 @@ async fn lags(client: &Client, groups: Vec<(String, Said)>) -> Result<BTreeMap<S
         GroupLook {
             state: said.info.as_ref().map(|info| info.state.clone()),
             members: said.info.as_ref().and_then(GroupInfo::members_count),
-            lag: lags.total(&said.committed),
+            lag: said.share.as_ref().map_or_else(|| lags.total(&said.committed), |share| share.total_lag(&lags)),
             uncounted: said.info.as_ref().map_or(0, |info| lags.uncounted(info, &said.committed)),
             committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect(),
         }
