@@ -28,6 +28,11 @@ pub const VERB: Verb = Verb {
            once per second; change this with -X auto.commit.interval.ms=MS or -X enable.auto.commit=false. The first 1000 records go \
            through a pipe one at a time, so '| head -2' commits exactly two. Later records go in batches sized to the reading program's \
            speed. Data that this program has buffered counts as read.\n\n\
+           Share groups (--share):\n\
+           A record is accepted after it has been read from stdout. -o sets where a new group starts, and -e exits when the group has \
+           no records left. --exec runs COMMAND with /bin/sh and writes the record to its stdin, by default the value without a \
+           newline. The variables KLOG_RECORD_TOPIC, _PARTITION, _OFFSET, _TIMESTAMP, _DELIVERY_COUNT, _KEY and _HEADER_<NAME> hold \
+           the metadata. A released record is retried until it reaches the group's delivery limit (5 by default).\n\n\
            Output format (-f), as in kcat:\n\
            %t      topic\n\
            %p      partition\n\
@@ -59,16 +64,23 @@ pub const VERB: Verb = Verb {
         ("klog consume orders -e --jq 'select(.value.total > 10) | .value' --output csv", "Export large orders for a spreadsheet"),
         ("klog consume __consumer_offsets -e", "Print decoded offset commits"),
         ("klog consume orders -g billing -c 100", "Consume the next 100 records as group 'billing'"),
+        ("klog consume jobs --share workers --exec ./resize.sh -j 4", "Process a work queue with four commands at a time"),
     ],
     flags: &[
         plains("from", "TOPIC", "Topics to consume").live(Live::Topics),
-        many("topic", "TOPIC", "Same as the TOPIC argument (repeatable)").short('t').live(Live::Topics),
+        many("topic", "TOPIC", "Same as the TOPIC argument (repeatable)").short('t').live(Live::Topics).secondary(),
         switch("regex", "Treat topic names as regular expressions\nEach must match a whole name.").short('r'),
         one("partitions", "N,…", "Only these partitions, e.g. 0,1,5-7").short('p'),
         one("group", "GROUP", "Join this consumer group and commit offsets").short('g').live(Live::Groups),
         one("protocol", "NAME", "Group protocol [default: classic]\n'consumer' selects the KIP-848 protocol.")
-            .choices(&["classic", "consumer"]),
-        one("instance-id", "ID", "Join as a static member (group.instance.id)\nA static member can restart without a rebalance.").named(),
+            .choices(&["classic", "consumer"])
+            .secondary(),
+        one("instance-id", "ID", "Join as a static member (group.instance.id)\nA static member can restart without a rebalance.")
+            .named()
+            .secondary(),
+        one("share", "GROUP", "Join this share group and acknowledge records\nSee Share groups below.").live(Live::Groups).named(),
+        one("exec", "COMMAND", "With --share, run COMMAND for each record\nExit status 0 accepts the record; any other releases it."),
+        one("jobs", "N", "Run up to N commands at a time [default: 1]").short('j').secondary(),
         many(
             "offset",
             "POSITION",

@@ -11,6 +11,7 @@ mod member;
 mod options;
 mod printer;
 mod records;
+mod share;
 mod tail;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,7 +54,11 @@ const WAITS_FOR_ANOTHER: &str = "the rebalance may be waiting for a dead member 
 
 /// Reads until there is a reason to stop.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
+    let share = share::ShareOptions::read(matches)?;
     let options = Options::read(matches, talk.json)?;
+    if let Some(share) = share {
+        return share::run(matches, &share, options, talk);
+    }
     // Who says where reading begins, or where it ends without a group, does not mean the end where records are gone or nothing is said.
     let is_placed = options.range.from.is_some_and(|from| from != OffsetExpr::Stored)
         || options.group.is_none() && (options.exit || options.range.to.is_some() || options.tail.is_some());
