@@ -75,20 +75,29 @@ impl Linker<'_> {
     }
 
     /// Adds a file after its imports, and returns the number of its chains of public imports.
-    fn add(&mut self, source: Source, depth: usize) -> Result<usize, SchemaError> {
+    fn add(&mut self, mut source: Source, depth: usize) -> Result<usize, SchemaError> {
         let name = source.descriptor.name().to_owned();
         self.public_chains.insert(name.clone(), None);
         let mut chains = 1;
-        for (index, import) in source.descriptor.dependency.iter().enumerate() {
+        for index in 0.. {
+            let Some(import) = source.descriptor.dependency.get(index) else { break };
             let within = |error: SchemaError| error.within(format_args!("import \"{}\"", excerpt(import)));
             if source.descriptor.dependency[..index].contains(import) {
                 return Err(within(SchemaError::new("the file is imported twice")));
             }
             let imported_chains = self.import(import, depth + 1).map_err(within)?;
-            chains += if source.descriptor.public_dependency.contains(&(index as i32)) { imported_chains } else { 0 };
+            if source.descriptor.public_dependency.contains(&(index as i32)) {
+                chains += imported_chains;
+                // `prost-reflect` shows an importer only one level of public imports.
+                let imported = self.pool.get_file_by_name(import).filter(|_| depth > 0);
+                imported
+                    .iter()
+                    .flat_map(FileDescriptor::public_dependencies)
+                    .for_each(|indirect| source.add_public_import(indirect.name()));
+            }
         }
         if chains > PUBLIC_CHAINS_MAX {
-            return Err(SchemaError::new(format!("more than {PUBLIC_CHAINS_MAX} direct and indirect public imports")));
+            return Err(SchemaError::new(format!("the public imports form more than {PUBLIC_CHAINS_MAX} chains")));
         }
         // `prost-reflect` panics if a file redefines a type such as google.protobuf.FileOptions and then sets that option.
         let added = catch_unwind(AssertUnwindSafe(|| match source.encoded {

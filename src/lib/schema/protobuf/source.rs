@@ -56,6 +56,17 @@ impl Source {
         Ok(source)
     }
 
+    /// Adds a public import, unless the file has that import.
+    pub fn add_public_import(&mut self, name: &str) {
+        let file = &mut self.descriptor;
+        if !file.dependency.iter().any(|import| import == name) {
+            let (dependency, public_dependency) = (vec![name.to_owned()], vec![file.dependency.len() as i32]);
+            let added = FileDescriptorProto { dependency, public_dependency, ..Default::default() }.encode_to_vec();
+            file.merge(&added[..]).expect("the bytes were just encoded");
+            self.encoded.iter_mut().for_each(|bytes| bytes.extend(&added));
+        }
+    }
+
     /// Removes the options that do not affect the encoding.
     pub fn strip_options(&mut self) {
         for options in option_lists(&mut self.descriptor) {

@@ -208,6 +208,12 @@ fn map_entries_count_in_message_indexes_only_if_a_descriptor_had_them() {
 }
 
 #[test]
+fn public_imports_are_transitive() {
+    let files = [("a", "import public 'b';"), ("b", "import public 'c';"), ("c", "import public 'd';"), ("d", "message D {}")];
+    assert_eq!(parse_with("import 'a'; message M { optional D d = 1; }", &files).err(), None);
+}
+
+#[test]
 fn invalid_schemas_are_rejected_with_a_reason() {
     for (text, expected) in [
         (" ", "the schema is empty"),
