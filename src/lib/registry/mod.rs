@@ -4,6 +4,7 @@ mod client;
 mod config;
 mod model;
 mod references;
+pub mod serdes;
 mod server;
 
 pub use client::{RegistryClient, RegistryError};

@@ -1,0 +1,154 @@
+//! Decodes keys or values, with the schema that each one names or with a given one.
+
+use std::collections::HashMap;
+
+use super::payload::PayloadCodec;
+use super::prefix::Tagged;
+use super::{LocalSchema, Primitive, SchemaId, SerdeError};
+use crate::registry::{RegistryClient, RegistryError};
+use crate::schema::{DataError, SchemaType};
+
+/// Binary data can look like any number of ids. The cache is emptied at this size.
+const CACHED_SCHEMAS_MAX: usize = 1000;
+
+/// How to decode a key or a value.
+#[derive(Clone, Debug)]
+pub enum Decoding {
+    /// With the registry if the record has a schema id, and otherwise not at all.
+    Auto,
+    /// Not at all.
+    Raw,
+    /// With the registry. Every record must name a schema of this type.
+    Registered(SchemaType),
+    /// As numbers or a UUID.
+    Primitive(Primitive),
+    /// With a schema file.
+    Local(LocalSchema),
+}
+
+impl Decoding {
+    /// Parses a name or a pack string.
+    pub fn parse(text: &str) -> Result<Decoding, SerdeError> {
+        const EXPECTED: &str = "auto, avro, protobuf, json-schema, int32, int64, double, uuid, raw or a pack string such as '>q'";
+        let unknown = || SerdeError::Schema(format!("unknown deserializer '{text}': expected {EXPECTED}"));
+        Ok(match text {
+            "auto" => Decoding::Auto,
+            "raw" | "string" => Decoding::Raw,
+            "avro" => Decoding::Registered(SchemaType::Avro),
+            "protobuf" => Decoding::Registered(SchemaType::Protobuf),
+            "json-schema" => Decoding::Registered(SchemaType::Json),
+            _ => Decoding::Primitive(Primitive::parse(text).ok_or_else(unknown)?),
+        })
+    }
+}
+
+/// Describes the output of [`Deserializer::decode`].
+#[derive(Clone, Copy, Debug)]
+pub struct Decoded {
+    /// The registered schema that was used.
+    pub schema: Option<(SchemaType, SchemaId)>,
+    /// False for unquoted text, such as a UUID.
+    pub is_json: bool,
+}
+
+/// Decodes keys or values, and caches the schemas that they name.
+#[derive(Debug)]
+pub struct Deserializer {
+    decoding: Decoding,
+    registry: Option<RegistryClient>,
+    schemas: HashMap<SchemaId, Result<PayloadCodec, SerdeError>>,
+}
+
+impl Deserializer {
+    /// Creates a deserializer. Without a registry, [`Decoding::Auto`] decodes nothing.
+    pub fn new(decoding: Decoding, registry: Option<RegistryClient>) -> Deserializer {
+        Deserializer { decoding, registry, schemas: HashMap::new() }
+    }
+
+    /// Appends the decoded form of `bytes`, or returns `None` if they are to be shown unchanged.
+    /// `header` is the value of the last [schema id header](super::RecordPart::header).
+    pub fn decode(&mut self, bytes: &[u8], header: Option<&[u8]>, out: &mut Vec<u8>) -> Result<Option<Decoded>, SerdeError> {
+        let tagged = Tagged::read(bytes, header);
+        // A small big-endian number looks like id 0.
+        let has_id = header.is_some() || matches!(tagged, Some(Tagged { id: SchemaId::Id(1..), .. }));
+        let required_type = match &self.decoding {
+            Decoding::Auto if has_id && self.registry.is_some() => None,
+            Decoding::Auto | Decoding::Raw => return Ok(None),
+            Decoding::Registered(schema_type) => Some(*schema_type),
+            Decoding::Primitive(primitive) => return Ok(Some(Decoded { schema: None, is_json: primitive.decode(bytes, out)? })),
+            Decoding::Local(local) => {
+                let tagged = tagged.filter(|_| has_id && !local.is_bare);
+                return Ok(Some(Decoded { schema: None, is_json: decode_local(local, bytes, tagged, out)? }));
+            }
+        };
+        let tagged = tagged.ok_or_else(|| {
+            let start = header.unwrap_or(bytes);
+            let expected = if header.is_some() { "a GUID in the schema id header" } else { "a schema id prefix or header" };
+            DataError::new(expected, format!("\"{}\"", start[..start.len().min(20)].escape_ascii()))
+        })?;
+        let id = tagged.id;
+        let codec = match self.schemas.get(&id) {
+            Some(cached) => cached,
+            None => self.fetch(id)?,
+        };
+        let codec = codec.as_ref().map_err(SerdeError::clone)?;
+        let schema_type = codec.schema.schema_type();
+        if let Some(required) = required_type.filter(|required| *required != schema_type) {
+            return Err(SerdeError::Data(format!("schema {id} is {schema_type}, not {required}")));
+        }
+        let is_json = decode_tagged(codec, tagged, out).map_err(|error| SerdeError::Data(format!("{error} (schema {id})")))?;
+        Ok(Some(Decoded { schema: Some((schema_type, id)), is_json }))
+    }
+
+    /// Caches a schema, or the fact that it is missing or invalid. Other failures may pass, so they are not cached.
+    fn fetch(&mut self, id: SchemaId) -> Result<&Result<PayloadCodec, SerdeError>, SerdeError> {
+        let registry = self.registry.as_ref().ok_or_else(|| SerdeError::Schema("no schema registry is configured".to_owned()))?;
+        let text = match id {
+            SchemaId::Id(id) => registry.schema_by_id(id),
+            SchemaId::Guid(guid) => registry.schema_by_guid(guid),
+        };
+        let codec = match text {
+            Err(error) if error.is_not_found() => {
+                Err(SerdeError::Data(format!("schema {id} is not in the registry at {}", registry.url())))
+            }
+            text => match registry.parse(&text?) {
+                Err(RegistryError::Schema(reason)) => Err(SerdeError::Schema(format!("schema {id}: {reason}"))),
+                schema => Ok(PayloadCodec::new(schema?)),
+            },
+        };
+        if self.schemas.len() >= CACHED_SCHEMAS_MAX {
+            self.schemas.clear();
+        }
+        Ok(self.schemas.entry(id).or_insert(codec))
+    }
+}
+
+fn decode_tagged(codec: &PayloadCodec, mut tagged: Tagged<'_>, out: &mut Vec<u8>) -> Result<bool, DataError> {
+    if codec.schema.schema_type() != SchemaType::Protobuf {
+        return codec.decode(tagged.payload, out);
+    }
+    let indexes = tagged.take_indexes()?;
+    codec.schema.decode_message(&indexes, tagged.payload, out).map(|()| true)
+}
+
+/// Decodes with a schema file, skipping a schema id if there is one.
+fn decode_local(local: &LocalSchema, bytes: &[u8], tagged: Option<Tagged<'_>>, out: &mut Vec<u8>) -> Result<bool, SerdeError> {
+    let Some(mut tagged) = tagged else { return Ok(local.codec.decode(bytes, out)?) };
+    if local.names_message {
+        tagged.take_indexes()?;
+        return Ok(local.codec.decode(tagged.payload, out)?);
+    }
+    // Only an Avro payload can itself start with a zero byte.
+    let may_be_bare = local.codec.schema.schema_type() == SchemaType::Avro && tagged.payload.len() < bytes.len();
+    let start = out.len();
+    match may_be_bare.then(|| local.codec.decode(bytes, out)) {
+        Some(Ok(_)) if local.codec.decode(tagged.payload, out).is_ok() => {
+            out.truncate(start);
+            Err(SerdeError::Data(
+                "the first 5 bytes could be a schema id or data; use the registry for an id, or bare:FILE for data".into(),
+            ))
+        }
+        Some(Ok(is_json)) => Ok(is_json),
+        Some(Err(_)) | None => Ok(decode_tagged(&local.codec, tagged, out)?),
+    }
+}

@@ -1,0 +1,215 @@
+//! Loads a schema file with the files that it imports, and registers those as references.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::payload::PayloadCodec;
+use super::{SerdeError, imports, split_message};
+use crate::registry::{Reference, RegistryClient, SchemaText};
+use crate::schema::{ResolvedReference, Schema, SchemaType};
+
+const FILE_BYTES_MAX: usize = 16 << 20;
+const IMPORT_DEPTH_MAX: usize = 100;
+
+/// A command-line argument of the form `[bare:]FILE[#MESSAGE]`.
+#[derive(Clone, Copy, Debug)]
+pub struct FileSelector<'a> {
+    /// The schema file.
+    pub path: &'a Path,
+    /// Whether records have no schema id.
+    pub is_bare: bool,
+    message: Option<&'a str>,
+}
+
+/// A parsed schema file.
+#[derive(Clone, Debug)]
+pub struct LocalSchema {
+    pub(super) codec: PayloadCodec,
+    pub(super) is_bare: bool,
+    /// Whether a Protobuf message was named, which overrides the message indexes of records.
+    pub(super) names_message: bool,
+}
+
+impl<'a> FileSelector<'a> {
+    /// Returns `None` unless the argument has a schema extension or starts with `bare:`, `/`, `./` or `../`.
+    pub fn parse(text: &'a str) -> Option<FileSelector<'a>> {
+        let bare = text.strip_prefix("bare:");
+        let name = bare.unwrap_or(text);
+        let (name, message) = if Path::new(name).exists() { (name, None) } else { split_message(name) };
+        let path = Path::new(name);
+        let has_extension = type_by_extension(path).is_some() || name.to_ascii_lowercase().ends_with(".json");
+        let is_file = has_extension || ["bare:", "/", "./", "../"].iter().any(|start| text.starts_with(start));
+        is_file.then_some(FileSelector { path, is_bare: bare.is_some(), message })
+    }
+
+    /// Reads and parses the file and its imports.
+    pub fn load(&self) -> Result<LocalSchema, SerdeError> {
+        Ok(self.load_file()?.1)
+    }
+
+    pub(super) fn load_file(&self) -> Result<(SchemaFile, LocalSchema), SerdeError> {
+        let file = SchemaFile::load(self.path, None, &[])?;
+        let schema = file.parse()?.with_message(self.message).map_err(|error| invalid(self.path, &error))?;
+        Ok((file, LocalSchema { codec: PayloadCodec::new(schema), is_bare: self.is_bare, names_message: self.message.is_some() }))
+    }
+}
+
+/// The text of a schema file and of the files that it imports.
+#[derive(Debug)]
+pub struct SchemaFile {
+    schema_type: SchemaType,
+    root: SourceFile,
+    /// Each file with its reference name, after the files that it imports.
+    imports: Vec<(String, SourceFile)>,
+    provided: Vec<Reference>,
+    /// Imports without a file. They are not an error if another file defines them.
+    missing: Vec<String>,
+}
+
+#[derive(Debug, Default)]
+struct SourceFile {
+    path: PathBuf,
+    text: String,
+    import_names: Vec<String>,
+}
+
+impl SchemaFile {
+    /// Reads a file, or stdin for `-`. The type defaults to what the extension or the content indicates.
+    /// Imports that `provided` names are not read from disk.
+    pub fn load(path: &Path, schema_type: Option<SchemaType>, provided: &[Reference]) -> Result<SchemaFile, SerdeError> {
+        let text = read(path).map_err(|error| invalid(path, &error))?;
+        let schema_type = schema_type.or(type_by_extension(path)).unwrap_or_else(|| type_by_content(path, &text));
+        let mut file =
+            SchemaFile { schema_type, root: SourceFile::default(), imports: vec![], provided: provided.to_vec(), missing: vec![] };
+        file.root = file.load_imports(path, text, &[])?;
+        // An invalid schema must not leave its imports registered. Without imports, the registry is the judge.
+        if provided.is_empty() && !(file.imports.is_empty() && file.missing.is_empty()) {
+            file.parse()?;
+        }
+        Ok(file)
+    }
+
+    /// Registers each import under its name as the subject, and returns the schema with its references.
+    pub fn register_imports(&self, registry: &RegistryClient) -> Result<SchemaText, SerdeError> {
+        self.with_references(registry, true)
+    }
+
+    /// Returns the schema with its references. Fails if an import is not registered.
+    pub fn lookup_imports(&self, registry: &RegistryClient) -> Result<SchemaText, SerdeError> {
+        self.with_references(registry, false)
+    }
+
+    fn with_references(&self, registry: &RegistryClient, may_register: bool) -> Result<SchemaText, SerdeError> {
+        let mut known: BTreeMap<_, _> = self.provided.iter().map(|reference| (reference.name.clone(), reference.clone())).collect();
+        let text_of = |file: &SourceFile, known: &BTreeMap<String, Reference>| SchemaText {
+            schema_type: self.schema_type,
+            schema: file.text.clone(),
+            references: file.import_names.iter().filter_map(|name| known.get(name).cloned()).collect(),
+        };
+        for (name, file) in &self.imports {
+            let (text, subject) = (text_of(file, &known), name.trim_start_matches(['.', '/']));
+            let mut found = registry.lookup(subject, &text, false)?;
+            if found.is_none() && may_register {
+                registry.register(subject, &text, false)?;
+                found = registry.lookup(subject, &text, false)?;
+            }
+            let found = found
+                .ok_or_else(|| invalid(&file.path, &format!("this import is not a version of subject '{subject}'; register it first")))?;
+            known.insert(name.clone(), Reference { name: name.clone(), subject: subject.to_owned(), version: found.version });
+        }
+        let mut text = text_of(&self.root, &known);
+        text.references.retain(|reference| !self.provided.contains(reference));
+        text.references.splice(..0, self.provided.iter().cloned());
+        Ok(text)
+    }
+
+    fn parse(&self) -> Result<Schema, SerdeError> {
+        let references: Vec<_> =
+            self.imports.iter().map(|(name, file)| ResolvedReference { name: name.clone(), text: file.text.clone() }).collect();
+        Schema::parse(self.schema_type, &self.root.text, &references).map_err(|error| {
+            let advice = match self.schema_type {
+                _ if !self.missing.iter().any(|name| error.to_string().contains(name)) => "",
+                SchemaType::Avro => " (a type from another file must be defined by exactly one .avsc file in the same directory)",
+                SchemaType::Protobuf => " (searched the file's directory, its parents and the current directory)",
+                SchemaType::Json => " (no such file relative to the referring one)",
+            };
+            invalid(&self.root.path, &format!("{error}{advice}"))
+        })
+    }
+
+    fn load_imports(&mut self, path: &Path, text: String, importers: &[&Path]) -> Result<SourceFile, SerdeError> {
+        let absolute = path.canonicalize().or_else(|_| std::path::absolute(path)).map_err(|error| invalid(path, &error))?;
+        if importers.contains(&absolute.as_path()) {
+            return Err(invalid(path, &"the imports form a cycle; move the types that refer to each other into one file"));
+        }
+        if importers.len() > IMPORT_DEPTH_MAX {
+            return Err(invalid(path, &format!("imports are nested more than {IMPORT_DEPTH_MAX} levels deep")));
+        }
+        let import_names = imports::names(self.schema_type, &text).map_err(|error| invalid(path, &error))?;
+        for name in &import_names {
+            if self.provided.iter().any(|reference| reference.name == *name) {
+                continue;
+            }
+            let found = imports::locate(self.schema_type, name, &absolute).and_then(|path| path.canonicalize().ok());
+            match (found.filter(|found| *found != absolute), self.imports.iter().find(|(known, _)| known == name)) {
+                (Some(found), Some((_, known))) if found != known.path => {
+                    return Err(invalid(
+                        path,
+                        &format!("'{name}' names both {} and {}; rename one", known.path.display(), found.display()),
+                    ));
+                }
+                (_, Some(_)) => {}
+                (Some(found), None) => {
+                    let text = read(&found).map_err(|error| invalid(&found, &error))?;
+                    let file = self.load_imports(&found, text, &[importers, &[&absolute]].concat())?;
+                    self.imports.push((name.clone(), file));
+                }
+                (None, None) => self.missing.push(name.clone()),
+            }
+        }
+        Ok(SourceFile { path: path.to_owned(), text, import_names })
+    }
+}
+
+fn invalid(path: &Path, reason: &dyn Display) -> SerdeError {
+    SerdeError::Schema(format!("{}: {reason}", path.display()))
+}
+
+pub(super) fn read(path: &Path) -> io::Result<String> {
+    let reader: Box<dyn Read> = if path.as_os_str() == "-" { Box::new(io::stdin()) } else { Box::new(std::fs::File::open(path)?) };
+    let mut bytes = Vec::new();
+    if reader.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)? > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!("a schema file is limited to {} MiB", FILE_BYTES_MAX >> 20)));
+    }
+    crate::config::text::decode(&bytes)
+}
+
+pub(super) fn type_by_extension(path: &Path) -> Option<SchemaType> {
+    match path.extension()?.to_ascii_lowercase().to_str()? {
+        "avsc" => Some(SchemaType::Avro),
+        "proto" => Some(SchemaType::Protobuf),
+        _ => None,
+    }
+}
+
+/// Avro schemas are often saved as `.json` too. A type that both languages have, such as `string`, counts as JSON Schema.
+fn type_by_content(path: &Path, text: &str) -> SchemaType {
+    let json: Value = serde_json::from_str(text).unwrap_or_default();
+    let mut innermost = &json;
+    while innermost["items"].is_object() || innermost["items"].is_string() {
+        innermost = &innermost["items"];
+    }
+    let is_avro_type = |name| !matches!(name, "object" | "array" | "string" | "number" | "integer" | "boolean" | "null");
+    if json.get("$schema").is_none() && (json.is_array() || innermost.is_string() || innermost["type"].as_str().is_some_and(is_avro_type)) {
+        SchemaType::Avro
+    } else if text.trim_start().starts_with(['{', '[']) || path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
+    {
+        SchemaType::Json
+    } else {
+        SchemaType::Protobuf
+    }
+}

@@ -1,0 +1,83 @@
+//! Converts record keys and values to and from JSON, in the format of Confluent's serializers. Registry look-ups block.
+
+mod deserializer;
+mod file;
+mod imports;
+mod payload;
+mod prefix;
+mod primitive;
+mod serializer;
+
+use std::fmt;
+
+use super::RegistryError;
+use crate::schema::{DataError, SchemaError};
+pub use deserializer::{Decoded, Decoding, Deserializer};
+pub use file::{FileSelector, LocalSchema, SchemaFile};
+pub use prefix::SchemaId;
+pub use primitive::Primitive;
+pub use serializer::Serializer;
+
+/// The part of a record that a schema describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordPart {
+    /// The key.
+    Key,
+    /// The value.
+    Value,
+}
+
+impl RecordPart {
+    /// Returns the name of the header that can identify this part's schema.
+    pub fn header(self) -> &'static str {
+        match self {
+            RecordPart::Key => "__key_schema_id",
+            RecordPart::Value => "__value_schema_id",
+        }
+    }
+
+    /// Returns the subject according to Confluent's `TopicNameStrategy`.
+    pub fn subject(self, topic: &str) -> String {
+        format!("{topic}-{self}")
+    }
+}
+
+impl fmt::Display for RecordPart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            RecordPart::Key => "key",
+            RecordPart::Value => "value",
+        })
+    }
+}
+
+/// Why a key or a value could not be converted.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum SerdeError {
+    /// A request to the registry failed.
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
+    /// The schema cannot be read or is invalid.
+    #[error("{0}")]
+    Schema(String),
+    /// This record does not match the schema. Others may.
+    #[error("{0}")]
+    Data(String),
+}
+
+impl From<SchemaError> for SerdeError {
+    fn from(error: SchemaError) -> SerdeError {
+        SerdeError::Schema(error.to_string())
+    }
+}
+
+impl From<DataError> for SerdeError {
+    fn from(error: DataError) -> SerdeError {
+        SerdeError::Data(error.to_string())
+    }
+}
+
+/// Splits `SCHEMA#MESSAGE`.
+fn split_message(selector: &str) -> (&str, Option<&str>) {
+    selector.rsplit_once('#').map_or((selector, None), |(schema, message)| (schema, Some(message)))
+}

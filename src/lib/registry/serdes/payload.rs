@@ -1,0 +1,80 @@
+//! Converts one payload, with the special cases for schemas that are a single string or Avro's `bytes`.
+
+use serde_json::Value;
+
+use super::prefix::{read_count, write_count};
+use crate::schema::{DataError, Scalars, Schema, SchemaType};
+
+#[derive(Clone, Debug)]
+pub(super) struct PayloadCodec {
+    pub schema: Schema,
+    shape: Shape,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Shape {
+    /// A string, which needs no quotes.
+    Text,
+    /// Confluent's serializers write Avro's `bytes` without their length.
+    Bytes,
+    Other,
+}
+
+impl PayloadCodec {
+    pub fn new(schema: Schema) -> PayloadCodec {
+        let root = (schema.schema_type() != SchemaType::Protobuf).then(|| serde_json::from_str::<Value>(&schema.stored()).ok());
+        let root = root.flatten().unwrap_or_default();
+        let declared = root.get("type").unwrap_or(&root);
+        let branches = declared.as_array().map_or(std::slice::from_ref(declared), Vec::as_slice);
+        let mut types = branches.iter().map(|branch| branch.get("type").unwrap_or(branch)).filter(|name| *name != "null");
+        let shape = match (types.next().and_then(Value::as_str), types.next()) {
+            (Some("string" | "enum"), None) => Shape::Text,
+            (Some("bytes"), None) if !declared.is_array() => Shape::Bytes,
+            _ => Shape::Other,
+        };
+        PayloadCodec { schema, shape }
+    }
+
+    /// Appends the payload and returns whether it is JSON, as opposed to unquoted text.
+    pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<bool, DataError> {
+        let start = out.len();
+        if self.shape == Shape::Bytes {
+            let mut sized = Vec::new();
+            write_count(&mut sized, payload.len());
+            sized.extend_from_slice(payload);
+            return self.schema.decode(&sized, out).map(|()| true);
+        }
+        self.schema.decode(payload, out)?;
+        if self.shape == Shape::Text
+            && let Ok(text) = serde_json::from_slice::<String>(&out[start..])
+            && !self.reads_as_json(text.as_bytes())
+        {
+            out.splice(start.., text.into_bytes());
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    pub fn encode(&self, input: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
+        if self.shape == Shape::Text && !self.reads_as_json(input) {
+            let text = str::from_utf8(input).map_err(|_| DataError::new("string", "invalid UTF-8"))?;
+            return self.schema.encode(Value::from(text).to_string().as_bytes(), Scalars::Typed, out);
+        }
+        let start = out.len();
+        self.schema.encode(input, scalars, out)?;
+        if self.shape == Shape::Bytes {
+            let bytes_len = read_count(&mut &out[start..]).expect("Avro's bytes start with their length");
+            out.drain(start..out.len() - bytes_len);
+        }
+        Ok(())
+    }
+
+    /// Returns whether input for a string schema is a quoted string, or a null or a union wrapper that the schema accepts.
+    fn reads_as_json(&self, text: &[u8]) -> bool {
+        match text {
+            [b'"', ..] => serde_json::from_slice::<String>(text).is_ok(),
+            b"null" | [b'{', ..] => self.schema.encode(text, Scalars::Typed, &mut Vec::new()).is_ok(),
+            _ => false,
+        }
+    }
+}

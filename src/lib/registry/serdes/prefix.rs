@@ -1,0 +1,84 @@
+//! The bytes that identify a record's schema. They precede the payload or fill a header.
+//!
+//! | Bytes | Content |
+//! |---|---|
+//! | 1 | The magic byte: 0 for an id, 1 for a GUID |
+//! | 4 or 16 | The big-endian id, or the GUID |
+//! | 1 or more | Protobuf only: the number of message indexes, then each, as zigzag varints. A single 0 stands for `[0]` |
+
+use std::fmt;
+
+use prost_reflect::prost::{decode_length_delimiter, encode_length_delimiter};
+
+use crate::registry::Guid;
+use crate::schema::DataError;
+
+/// More than the nesting that a schema may have.
+const INDEXES_MAX: usize = 100;
+
+/// How a record names its schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum SchemaId {
+    /// By the id that one registry gave it.
+    Id(i32),
+    /// By its fingerprint.
+    Guid(Guid),
+}
+
+impl fmt::Display for SchemaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SchemaId::Id(id) => write!(f, "id {id}"),
+            SchemaId::Guid(guid) => write!(f, "GUID {guid}"),
+        }
+    }
+}
+
+/// A key or a value with a schema id.
+pub(super) struct Tagged<'a> {
+    pub id: SchemaId,
+    pub payload: &'a [u8],
+    /// The rest of the header, if the id came from there.
+    header: Option<&'a [u8]>,
+}
+
+impl<'a> Tagged<'a> {
+    /// Reads the id from the header if there is one, and otherwise from the start of `bytes`.
+    pub fn read(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Tagged<'a>> {
+        let (id, rest) = match header.unwrap_or(bytes) {
+            [0, rest @ ..] => rest.split_first_chunk().map(|(id, rest)| (SchemaId::Id(i32::from_be_bytes(*id)), rest))?,
+            [1, rest @ ..] => rest.split_first_chunk().map(|(guid, rest)| (SchemaId::Guid(Guid(*guid)), rest))?,
+            _ => return None,
+        };
+        Some(Tagged { id, payload: if header.is_some() { bytes } else { rest }, header: header.and(Some(rest)) })
+    }
+
+    /// Consumes the Protobuf message indexes. An empty list means the first message.
+    pub fn take_indexes(&mut self) -> Result<Vec<usize>, DataError> {
+        let input = self.header.as_mut().unwrap_or(&mut self.payload);
+        let count = read_count(input).filter(|count| *count <= INDEXES_MAX);
+        let indexes = count.and_then(|count| (0..count).map(|_| read_count(input)).collect());
+        indexes.ok_or_else(|| DataError::new("message indexes after the schema id", "other bytes"))
+    }
+}
+
+/// Returns the prefix for an id and, for Protobuf, message indexes.
+pub(super) fn write(id: i32, indexes: Option<&[usize]>) -> Vec<u8> {
+    let mut prefix = vec![0];
+    prefix.extend(id.to_be_bytes());
+    match indexes {
+        None => {}
+        Some([0]) => prefix.push(0),
+        Some(indexes) => [indexes.len()].iter().chain(indexes).for_each(|count| write_count(&mut prefix, *count)),
+    }
+    prefix
+}
+
+/// Reads a zigzag varint that must not be negative.
+pub(super) fn read_count(input: &mut &[u8]) -> Option<usize> {
+    decode_length_delimiter(input).ok().filter(|zigzag| zigzag.is_multiple_of(2)).map(|zigzag| zigzag / 2)
+}
+
+pub(super) fn write_count(out: &mut Vec<u8>, count: usize) {
+    encode_length_delimiter(count * 2, out).expect("a Vec grows as needed");
+}

@@ -1,0 +1,73 @@
+//! Encodes keys or values with one schema.
+
+use super::payload::PayloadCodec;
+use super::{FileSelector, Primitive, SerdeError, prefix, split_message};
+use crate::registry::{RegistryClient, Version};
+use crate::schema::Scalars;
+
+/// Encodes JSON as a key or a value.
+#[derive(Clone, Debug)]
+pub struct Serializer(Encoding);
+
+#[derive(Clone, Debug)]
+enum Encoding {
+    Schema { prefix: Vec<u8>, codec: PayloadCodec },
+    Primitive(Primitive),
+}
+
+impl Serializer {
+    /// Uses a registered schema: `SUBJECT[:VERSION]` or `id:N`. `#MESSAGE` selects a Protobuf message other than the first.
+    pub fn registered(registry: &RegistryClient, selector: &str) -> Result<Serializer, SerdeError> {
+        let (name, message) = split_message(selector);
+        let (id, text) = if let Some(id) = name.strip_prefix("id:") {
+            let id = id.parse().map_err(|_| SerdeError::Schema(format!("invalid schema id '{id}': expected a number")))?;
+            (id, registry.schema_by_id(id)?)
+        } else {
+            // A subject can contain colons, as in `:.context:orders`.
+            let versioned = name.rsplit_once(':').and_then(|(subject, version)| Some((subject, version.parse().ok()?)));
+            let (subject, version) = versioned.unwrap_or((name, Version::Latest));
+            registry.version(subject, version).map(|found| (found.id, found.text))?
+        };
+        Ok(Serializer::with_id(id, PayloadCodec::new(registry.parse(&text)?.with_message(message)?)))
+    }
+
+    /// Uses a schema file, which is registered with its imports unless `subject` has it already. Also returns the id if it was added.
+    pub fn register(
+        registry: &RegistryClient,
+        subject: &str,
+        selector: &FileSelector<'_>,
+    ) -> Result<(Serializer, Option<i32>), SerdeError> {
+        let (file, local) = selector.load_file()?;
+        let text = file.register_imports(registry)?;
+        let known = registry.lookup(subject, &text, false)?.map(|version| version.id);
+        let id = known.map_or_else(|| registry.register(subject, &text, false), Ok)?;
+        Ok((Serializer::with_id(id, local.codec), known.is_none().then_some(id)))
+    }
+
+    /// Uses a schema file and writes no schema id.
+    pub fn bare(selector: &FileSelector<'_>) -> Result<Serializer, SerdeError> {
+        Ok(Serializer(Encoding::Schema { prefix: Vec::new(), codec: selector.load()?.codec }))
+    }
+
+    /// Writes numbers or UUIDs.
+    pub fn primitive(primitive: Primitive) -> Serializer {
+        Serializer(Encoding::Primitive(primitive))
+    }
+
+    fn with_id(id: i32, codec: PayloadCodec) -> Serializer {
+        Serializer(Encoding::Schema { prefix: prefix::write(id, codec.schema.message_indexes()), codec })
+    }
+
+    /// Appends the encoded form of `json`. An error leaves `out` unchanged.
+    pub fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+        let start = out.len();
+        let encoded = match &self.0 {
+            Encoding::Schema { prefix, codec } => {
+                out.extend_from_slice(prefix);
+                codec.encode(json, scalars, out)
+            }
+            Encoding::Primitive(primitive) => primitive.encode(json, out),
+        };
+        Ok(encoded.inspect_err(|_| out.truncate(start))?)
+    }
+}
