@@ -324,8 +324,6 @@ impl Verb {
 
     fn command(&self) -> Command {
         let below: Vec<String> = [self.more.to_owned(), examples(self.examples)].into_iter().filter(|text| !text.is_empty()).collect();
-        let secondary: Vec<&str> = self.flags.iter().filter(|flag| flag.secondary).map(|flag| flag.long).collect();
-        let more = if secondary.is_empty() { String::new() } else { format!("More:       --{}\n", secondary.join(", --")) };
         Command::new(self.name)
             .aliases(self.alias())
             .about(self.about)
@@ -334,9 +332,22 @@ impl Verb {
             .subcommand_required(self.run.is_none())
             .arg_required_else_help(self.run.is_none())
             .disable_help_subcommand(true)
-            .after_help(more + COMMON_SUMMARY)
+            .after_help(secondary_flags(self.flags) + COMMON_SUMMARY)
             .after_long_help(below.join("\n\n"))
     }
+}
+
+/// Lists the flags that `-h` only names, in lines of at most 80 columns.
+fn secondary_flags(flags: &[Flag]) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for Flag { long, .. } in flags.iter().filter(|flag| flag.secondary) {
+        match lines.last_mut() {
+            Some(line) if line.len() + ", --,".len() + long.len() <= 80 => *line += &format!(", --{long}"),
+            Some(_) => lines.push(format!("            --{long}")),
+            None => lines.push(format!("More:       --{long}")),
+        }
+    }
+    if lines.is_empty() { String::new() } else { lines.join(",\n") + "\n" }
 }
 
 fn examples(examples: &[(&str, &str)]) -> String {

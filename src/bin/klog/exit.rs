@@ -6,6 +6,7 @@ pub mod advice;
 pub mod cluster;
 mod registry;
 pub mod rights;
+mod serdes;
 mod toolkit;
 
 use std::fmt;

@@ -9,7 +9,15 @@ pub const VERB: Verb = Verb {
     more: "By default, reads from the start and keeps waiting for new records. Partitions added in the meantime, and new topics that \
            match -r, are read from their start.\n\n\
            On a terminal, control characters in records are escaped and JSON is coloured (unless NO_COLOR is set). Pipes and files get \
-           the bytes unchanged.\n\n\
+           the bytes unchanged. If a schema registry is known, a terminal also gets records with a schema id decoded.\n\n\
+           Deserializers (-s):\n\
+           auto         any format from the registry, if there is a schema id\n\
+           avro         require this format; also protobuf, json-schema\n\
+           FILE         a local .avsc, .proto[#MESSAGE] or .json schema\n\
+           int64        a big-endian number; also int16, int32, float, double\n\
+           uuid         a UUID, as text or 16 bytes\n\
+           PACK         a kcat pack string such as '>q', of < > b B h H i I q Q c s $\n\
+           raw          no decoding\n\n\
            Positions (-o):\n\
            start    the log start offset\n\
            end      the end of the partition\n\
@@ -62,6 +70,7 @@ pub const VERB: Verb = Verb {
         ("klog consume orders -o @-1h:end -J", "Print the last hour as JSON lines"),
         ("klog consume orders --tail 10", "Print the ten newest records across all partitions, then wait for more"),
         ("klog consume orders -e --jq 'select(.value.total > 10) | .value' --output csv", "Export large orders for a spreadsheet"),
+        ("klog consume orders -s auto --registry http://localhost:8081", "Print Avro, Protobuf and JSON Schema records as JSON"),
         ("klog consume __consumer_offsets -e", "Print decoded offset commits"),
         ("klog consume orders -g billing -c 100", "Consume the next 100 records as group 'billing'"),
         ("klog consume jobs --share workers --exec ./resize.sh -j 4", "Process a work queue with four commands at a time"),
@@ -105,6 +114,15 @@ pub const VERB: Verb = Verb {
         )
         .choices(&["time"]),
         switch("exit", "Exit at the current end of the partitions").short('e'),
+        many(
+            "deserializer",
+            "TYPE",
+            "Decode records: auto, avro, int64, FILE, …\n\
+             Write key=TYPE or value=TYPE to decode only that part (repeatable). Filters and formats see the decoded record. A record \
+             that cannot be decoded stops the command, and its offset is not committed. See Deserializers below.",
+        )
+        .short('s'),
+        super::schema::REGISTRY.secondary(),
         one("format", "FORMAT", "Print records with a format string").short('f'),
         switch("json-lines", "Print each record as a line of JSON").short('J'),
         one(
@@ -139,11 +157,13 @@ pub const VERB: Verb = Verb {
              them.",
         )
         .choices(&["committed", "uncommitted"]),
-        switch("control", "Also print transaction markers (control records)"),
+        switch("control", "Also print transaction markers (control records)").secondary(),
         switch(
             "raw",
-            "Do not decode internal topics and markers\nApplies to __consumer_offsets, __transaction_state and transaction markers.",
-        ),
+            "Do not decode internal topics and markers\nApplies to __consumer_offsets, __transaction_state and transaction markers. \
+             Also turns off the automatic decoding of schemas on a terminal.",
+        )
+        .secondary(),
         one(
             "timeout",
             "DURATION",

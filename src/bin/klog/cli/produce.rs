@@ -36,6 +36,7 @@ pub const VERB: Verb = Verb {
         ("seq 1 1000 | klog produce numbers", "Produce one record per line"),
         ("klog produce orders -K: -z zstd -l orders.txt", "Produce the key:value lines of a file, compressed with zstd"),
         ("klog produce orders --input csv --key-field id -l orders.csv", "Produce each row as a JSON object, keyed by its id column"),
+        ("klog produce orders --value-schema order.avsc -l orders.jsonl", "Encode lines of JSON as Avro"),
         ("klog consume a -e -J | klog produce b -J", "Copy a topic with its keys, values, headers and timestamps"),
         ("klog produce prices -l prices.txt --txn import", "Produce a file atomically, in one transaction"),
     ],
@@ -84,6 +85,19 @@ pub const VERB: Verb = Verb {
         .named()
         .secondary(),
         many("header-field", "[NAME=]FIELD", "With --input, copy this field to a header (repeatable)").named().secondary(),
+        one(
+            "value-schema",
+            "SCHEMA",
+            "Encode values: FILE, SUBJECT[:VERSION] or id:N\n\
+             The input is JSON or CSV. FILE is an .avsc, .proto or .json schema, which is registered under TOPIC-value. Without a \
+             registry, or with bare:FILE, records get no schema id. Append #MESSAGE for a Protobuf message other than the first. SCHEMA \
+             can also be int16, int32, int64, float, double, uuid or a pack string such as '>q'.",
+        )
+        .live(Live::Files),
+        one("key-schema", "SCHEMA", "Encode keys, like --value-schema\nA FILE is registered under TOPIC-key.")
+            .live(Live::Files)
+            .secondary(),
+        super::schema::REGISTRY.secondary(),
         one("format", "FORMAT", "Parse the input with a format string").short('f'),
         one(
             "timestamp",
@@ -91,7 +105,7 @@ pub const VERB: Verb = Verb {
             "Timestamp for every record\n\
              Accepts RFC 3339, a local date, epoch seconds or milliseconds, or a relative time such as -1h.",
         ),
-        one("rate", "N", "Send at most N records per second"),
+        one("rate", "N", "Send at most N records per second").secondary(),
         one(
             "txn",
             "ID",
@@ -100,7 +114,7 @@ pub const VERB: Verb = Verb {
              failed record, invalid input or a signal aborts the transaction. A new producer with the same ID fences the previous one \
              and aborts its open transaction.",
         ),
-        one("txn-every", "N", "With --txn, commit after every N records"),
+        one("txn-every", "N", "With --txn, commit after every N records").secondary(),
         maybe(
             "create",
             "P[:RF]",

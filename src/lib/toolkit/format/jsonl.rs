@@ -12,6 +12,8 @@ use super::record::{InputRecord, RecordView};
 pub enum Embed {
     /// No field.
     Nothing,
+    /// The key.
+    Key,
     /// The value.
     Value,
     /// Key and value.
@@ -39,9 +41,9 @@ pub fn write(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
         out.extend_from_slice(b",\"control\":true");
     }
     out.push(b',');
-    write_embedded(out, "key", view.key, embed == Embed::Both);
+    write_embedded(out, "key", view.key, matches!(embed, Embed::Key | Embed::Both));
     out.push(b',');
-    write_embedded(out, "value", view.value, embed != Embed::Nothing);
+    write_embedded(out, "value", view.value, matches!(embed, Embed::Value | Embed::Both));
     write_headers(out, view.headers.iter().map(|header| (header.name, header.value)));
 }
 

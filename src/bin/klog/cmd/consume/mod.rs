@@ -3,6 +3,7 @@
 //! `Consumer (fetches ahead) → Printer (filters, formats) → Handed (stdout, and what of it was taken) → commits, in a group`
 
 mod commits;
+mod decoding;
 mod ends;
 mod handed;
 mod held;
@@ -55,7 +56,7 @@ const WAITS_FOR_ANOTHER: &str = "the rebalance may be waiting for a dead member 
 /// Reads until there is a reason to stop.
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let share = share::ShareOptions::read(matches)?;
-    let options = Options::read(matches, talk.json)?;
+    let options = Options::read(matches, talk)?;
     if let Some(share) = share {
         return share::run(matches, &share, options, talk);
     }

@@ -14,8 +14,10 @@ use klog::toolkit::format::output::OutputFormat;
 use klog::toolkit::format::terminal::Rendering;
 use klog::toolkit::format::time::now_ms;
 
+use super::decoding::DecodingOptions;
 use crate::exit::Failure;
 use crate::flags::{duration, names, number, partitions, text, texts};
+use crate::output::Talk;
 
 /// All of it.
 #[derive(Debug)]
@@ -44,6 +46,7 @@ pub struct Options {
     pub control: bool,
     /// What brokers keep for themselves is shown as it is stored.
     pub raw: bool,
+    pub decoding: Option<DecodingOptions>,
     /// What the flags set of the client.
     pub properties: Vec<(&'static str, String)>,
 }
@@ -63,7 +66,7 @@ pub enum Look {
 
 impl Options {
     /// Reads the flags.
-    pub fn read(matches: &ArgMatches, json: bool) -> anyhow::Result<Options> {
+    pub fn read(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Options> {
         let mut topics: Vec<String> = Vec::new();
         for topic in names(matches, "from").into_iter().chain(names(matches, "topic")) {
             if !topics.iter().any(|named| named == topic) {
@@ -108,7 +111,7 @@ impl Options {
             range,
             exit: matches.get_flag("exit"),
             count,
-            look: look(matches, json)?,
+            look: look(matches, talk.json)?,
             rendering: rendering(),
             embed: if text(matches, "value").map_or(matches.contains_id("jq"), |value| value == "json") {
                 Embed::Value
@@ -122,6 +125,7 @@ impl Options {
             by_time: text(matches, "order") == Some("time"),
             control: matches.get_flag("control"),
             raw: matches.get_flag("raw"),
+            decoding: DecodingOptions::read(matches, talk)?,
         })
     }
 }

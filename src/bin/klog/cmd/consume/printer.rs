@@ -10,6 +10,7 @@ use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, Recor
 use klog::toolkit::format::terminal::Rendering;
 use klog::types::{Offset, TopicPartition};
 
+use super::decoding::RecordDecoder;
 use super::options::{Look, Options};
 use crate::exit::Failure;
 
@@ -18,6 +19,9 @@ pub struct Printer<'a> {
     options: &'a Options,
     /// Whether a record's contents decide if it is printed.
     has_filter: bool,
+    /// Whether records are neither filtered nor decoded.
+    is_direct: bool,
+    decoder: Option<Box<RecordDecoder<'a>>>,
     csv: CsvWriter,
     /// Where a range of offsets begins. Reading begins before, in a partition that does not reach so far yet.
     first: u64,
@@ -34,7 +38,9 @@ impl<'a> Printer<'a> {
             _ => 0,
         };
         let has_filter = !options.grep.is_empty() || options.jq.is_some();
-        Printer { options, has_filter, csv: CsvWriter::new(with_header), first, printed: 0, refused: None }
+        let decoder = options.decoding.as_ref().map(|decoding| Box::new(RecordDecoder::new(decoding)));
+        let is_direct = !has_filter && decoder.is_none();
+        Printer { options, has_filter, is_direct, decoder, csv: CsvWriter::new(with_header), first, printed: 0, refused: None }
     }
 
     /// Appends a record, unless a condition leaves it out. Gives whether it was appended, or [`refused`](Printer::refused).
@@ -42,7 +48,7 @@ impl<'a> Printer<'a> {
     pub fn print(&mut self, out: &mut Vec<u8>, from: &Fetched, record: &ConsumerRecord<'_>) -> bool {
         match &self.options.look {
             _ if record.offset.get().unsigned_abs() < self.first => false,
-            Look::Plain { key, end, null } if !self.has_filter && !self.is_readable(from.tp(), record.batch.control) => {
+            Look::Plain { key, end, null } if self.is_direct && !self.is_readable(from.tp(), record.batch.control) => {
                 plain(out, self.options.rendering, record.key, record.value, key.as_deref(), end, null);
                 self.printed += 1;
                 true
@@ -55,23 +61,24 @@ impl<'a> Printer<'a> {
 
     /// Whether no condition leaves the record out.
     pub fn keeps(&mut self, from: &Fetched, record: &ConsumerRecord<'_>) -> bool {
-        // A record on which the expression fails is kept, so that printing it reports the error.
+        // A record on which decoding or the expression fails is kept, so that printing it reports the error.
         let fits = |printer: &mut Printer<'_>, row: &RecordView<'_>| {
-            printer.shown(row, |printer, row, readable| {
-                let is_dropped = |jq: &JqFilter| jq.run(row, printer.embed(readable)).is_ok_and(|results| results.is_empty());
+            let fits = printer.shown(row, |printer, row, embed, _| {
+                let is_dropped = |jq: &JqFilter| jq.run(row, embed).is_ok_and(|results| results.is_empty());
                 printer.fits(row) && !printer.options.jq.as_ref().is_some_and(is_dropped)
-            })
+            });
+            fits.unwrap_or(true)
         };
         self.first <= record.offset.get().unsigned_abs() && (!self.has_filter || self.see(from, record, fits))
     }
 
     /// Appends a record, unless a condition leaves it out. Gives whether it was appended, or [`refused`](Printer::refused).
     pub fn print_row(&mut self, out: &mut Vec<u8>, row: &RecordView<'_>) -> bool {
-        let written = self.shown(row, |printer, row, readable| printer.fits(row).then(|| printer.write(out, row, readable)));
+        let written = self.shown(row, |printer, row, embed, readable| printer.fits(row).then(|| printer.write(out, row, embed, readable)));
         match written {
-            None | Some(Ok(false)) => return false,
-            Some(Ok(true)) => self.printed += 1,
-            Some(Err(failure)) => self.refused = Some(failure),
+            Ok(None | Some(Ok(false))) => return false,
+            Ok(Some(Ok(true))) => self.printed += 1,
+            Ok(Some(Err(failure))) | Err(failure) => self.refused = Some(failure),
         }
         true
     }
@@ -80,13 +87,9 @@ impl<'a> Printer<'a> {
         self.options.grep.iter().all(|grep| grep.matches(row))
     }
 
-    fn embed(&self, readable: Option<&DecodedRecord>) -> Embed {
-        if readable.is_some() { Embed::Both } else { self.options.embed }
-    }
-
     /// Returns false if `--jq` has no result for the record.
-    fn write(&mut self, out: &mut Vec<u8>, row: &RecordView<'_>, readable: Option<&DecodedRecord>) -> Result<bool, Failure> {
-        let (start, rendering, embed) = (out.len(), self.options.rendering, self.embed(readable));
+    fn write(&mut self, out: &mut Vec<u8>, row: &RecordView<'_>, embed: Embed, readable: Option<&DecodedRecord>) -> Result<bool, Failure> {
+        let (start, rendering) = (out.len(), self.options.rendering);
         if let Some(jq) = &self.options.jq {
             return self.write_results(out, row, jq, embed).inspect_err(|_| out.truncate(start));
         }
@@ -129,16 +132,28 @@ impl<'a> Printer<'a> {
         Ok(!results.is_empty())
     }
 
-    /// Lends the record as it is shown: what brokers write for themselves is readable.
-    fn shown<T>(&mut self, row: &RecordView<'_>, see: impl FnOnce(&mut Self, &RecordView<'_>, Option<&DecodedRecord>) -> T) -> T {
+    /// Calls `see` with the decoded record and the parts of it that are nested as JSON. Fails if a deserializer does.
+    fn shown<T>(
+        &mut self,
+        row: &RecordView<'_>,
+        see: impl FnOnce(&mut Self, &RecordView<'_>, Embed, Option<&DecodedRecord>) -> T,
+    ) -> Result<T, Failure> {
         let row = RecordView { index: self.printed, ..*row };
         let internal = !self.options.raw && (row.batch.control || is_internal(row.topic));
         match if internal { DecodedRecord::of(&row) } else { None } {
             Some(readable) => {
                 let value = readable.value.as_ref().map(String::as_bytes);
-                see(self, &RecordView { key: Some(readable.key.as_bytes()), value, ..row }, Some(&readable))
+                Ok(see(self, &RecordView { key: Some(readable.key.as_bytes()), value, ..row }, Embed::Both, Some(&readable)))
             }
-            None => see(self, &row, None),
+            None => {
+                let embed = self.options.embed;
+                let Some(mut decoder) = self.decoder.take_if(|_| !internal && !row.batch.control) else {
+                    return Ok(see(self, &row, embed, None));
+                };
+                let seen = decoder.decode(&row, embed).map(|(row, embed)| see(self, &row, embed, None));
+                self.decoder = Some(decoder);
+                seen
+            }
         }
     }
 

@@ -1,7 +1,8 @@
 //! `klog produce`: bytes of stdin or of files become records, records become batches, outcomes are counted.
 //!
-//! `Source (reads, decodes) → RecordParser (frames, maps) → Sink (adds what the flags say, hands to the client) → Outcome (counts)`
+//! `Source (reads, decodes) → RecordParser (frames, maps) → Sink (adds what the flags say, encodes, hands to the client) → Outcome (counts)`
 
+mod encoding;
 mod failed;
 mod onlooker;
 mod options;
@@ -26,6 +27,7 @@ use crate::output::report::{count_of, size_of};
 use crate::output::{self, Talk, Unit};
 use crate::process::signals::{Stop, StopFd};
 use crate::session::{self, Own, Session};
+use encoding::RecordEncoder;
 use failed::Came;
 use onlooker::Onlooker;
 use options::{Input, Options};
@@ -59,9 +61,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     options.warnings().for_each(|warning| talk.note(warning));
     let acks = target.client.producer.acks;
     let session = Session::open_parallel(target)?;
+    let encoder = RecordEncoder::new(matches, &options, talk)?;
     let onlooker = (options.tee.is_some() || options.report.is_some()).then(|| Onlooker::start(talk)).transpose()?;
     let outcome = Outcome::new(&options, onlooker.clone(), talk)?;
-    let mut sink = Sink::new(&session, &options, outcome.clone(), onlooker.clone(), talk)?;
+    let mut sink = Sink::new(&session, &options, encoder, outcome.clone(), onlooker.clone(), talk)?;
     // Up to here nothing was read, so a signal ended the process at once.
     let stop = Stop::install_fd(talk)?;
     session.enter(|| tokio::spawn(tell_waiting(session.client.clone(), sink.setback(), outcome.clone(), talk)));
@@ -279,7 +282,7 @@ fn feed(
                 }
                 Ok(ParseStep::Record(parsed, consumed)) => {
                     taken += consumed;
-                    sink.push(&parsed, next_number(), source.stop())?;
+                    sink.push(&parsed, &rest[..consumed], next_number(), source.stop())?;
                 }
                 Ok(ParseStep::Skip(consumed)) => {
                     next_number();

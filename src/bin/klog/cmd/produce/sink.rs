@@ -12,6 +12,7 @@ use klog::toolkit::format::time::now_ms;
 use klog::toolkit::retention::RetentionCheck;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
+use super::encoding::RecordEncoder;
 use super::onlooker::Onlooker;
 use super::options::Options;
 use super::outcome::{self, Outcome};
@@ -42,6 +43,7 @@ const FEWER_PARTITIONS: &str = "the input specifies partitions: repartition with
 pub struct Sink<'a> {
     session: &'a Session,
     options: &'a Options,
+    encoder: Option<RecordEncoder>,
     producer: Producer,
     /// The topic of all records, where there is one.
     only: Option<TopicWriter>,
@@ -96,6 +98,7 @@ impl<'a> Sink<'a> {
     pub fn new(
         session: &'a Session,
         options: &'a Options,
+        encoder: Option<RecordEncoder>,
         outcome: Outcome,
         onlooker: Option<Onlooker>,
         talk: Talk,
@@ -109,6 +112,7 @@ impl<'a> Sink<'a> {
         let mut sink = Sink {
             session,
             options,
+            encoder,
             producer,
             only: None,
             writers: Writers::new(session, options, talk),
@@ -138,9 +142,10 @@ impl<'a> Sink<'a> {
     }
 
     /// Takes a record; `number` is its place in the input, from 1. One that fills a transaction commits it: the next may be long in coming.
-    pub fn push(&mut self, parsed: &InputRecord<'_>, number: u64, stop: &StopFd) -> anyhow::Result<()> {
+    /// `input` is the text that it was parsed from.
+    pub fn push(&mut self, parsed: &InputRecord<'_>, input: &[u8], number: u64, stop: &StopFd) -> anyhow::Result<()> {
         self.begin()?;
-        self.hand_over(parsed, number, stop)?;
+        self.hand_over(parsed, input, number, stop)?;
         self.open_records += 1;
         match self.options.txn.as_ref().and_then(|txn| txn.every) {
             Some(every) if every <= self.open_records => self.commit(stop),
@@ -162,19 +167,28 @@ impl<'a> Sink<'a> {
         self.is_open
     }
 
-    fn hand_over(&mut self, parsed: &InputRecord<'_>, number: u64, stop: &StopFd) -> anyhow::Result<()> {
+    fn hand_over(&mut self, parsed: &InputRecord<'_>, input: &[u8], number: u64, stop: &StopFd) -> anyhow::Result<()> {
         let value = parsed.value.as_deref().filter(|value| !(self.options.empty_is_null && value.is_empty()));
-        let headers = headers_of(self.options, parsed);
+        let mut headers = headers_of(self.options, parsed);
+        if let Some(encoder) = &self.encoder {
+            headers.to_mut().retain(|header| !encoder.replaces(header));
+        }
         let named = parsed.partition.filter(|_| !self.options.chooses_partition).and_then(PartitionIndex::new);
         let partition = self.options.partition.or(named);
         let timestamp = self.options.timestamp.or(parsed.timestamp.map(WallMs));
-        let record = NewRecord {
-            key: parsed.key.as_deref().or(self.options.key.as_deref()),
-            value,
-            headers: &headers,
-            timestamp: if self.times_shown { Some(self.outcome.time_of(number, timestamp)) } else { timestamp },
-            partition,
-        };
+        let mut record =
+            NewRecord { key: parsed.key.as_deref().or(self.options.key.as_deref()), value, headers: &headers, timestamp, partition };
+        if let Some(encoder) = &mut self.encoder
+            && let Err(reason) = encoder.encode(&mut record)
+        {
+            // A CSV row includes the line breaks before it.
+            let start = input.iter().take_while(|byte| self.options.shape.is_text() && b"\r\n".contains(byte)).count();
+            self.outcome.refuse_input(number, &input[start..], &reason);
+            return Ok(());
+        }
+        if self.times_shown {
+            record.timestamp = Some(self.outcome.time_of(number, timestamp));
+        }
         if partition.is_none() && record.key.is_some() {
             self.writers.note_hashed();
         }
@@ -220,7 +234,7 @@ impl<'a> Sink<'a> {
             Err(PushError::Closed) => return Err(writer.why_closed().into()),
             Err(ref error @ PushError::NoPartition { ref tp, .. }) => {
                 if self.writers.find(&self.producer, tp) {
-                    return self.hand_over(parsed, number, stop);
+                    return self.hand_over(parsed, input, number, stop);
                 }
                 let hint =
                     Some(FEWER_PARTITIONS).filter(|_| self.options.partition.is_none() && !std::mem::replace(&mut self.hinted, true));

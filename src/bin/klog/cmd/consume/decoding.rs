@@ -1,0 +1,166 @@
+//! `consume -s`: decodes keys and values before they are filtered and printed.
+
+use std::io::IsTerminal;
+
+use clap::ArgMatches;
+use klog::registry::RegistryClient;
+use klog::registry::serdes::{Decoding, Deserializer, FileSelector, RecordPart, SerdeError};
+use klog::toolkit::format::jsonl::Embed;
+use klog::toolkit::format::record::RecordView;
+
+use crate::exit::Failure;
+use crate::flags::{text, texts};
+use crate::output::Talk;
+use crate::session::registry;
+
+/// Which deserializers to use.
+#[derive(Debug)]
+pub struct DecodingOptions {
+    key: Decoding,
+    value: Decoding,
+    registry: Option<RegistryClient>,
+    /// Decoding was not requested, so a failure is only a warning.
+    is_implicit: bool,
+    /// False with `--value text`.
+    embeds_value: bool,
+    talk: Talk,
+}
+
+impl DecodingOptions {
+    /// Returns `None` if records are printed as they are stored.
+    pub fn read(matches: &ArgMatches, talk: Talk) -> anyhow::Result<Option<DecodingOptions>> {
+        let arguments = texts(matches, "deserializer");
+        let is_implicit = arguments.is_empty();
+        if is_implicit && (matches.get_flag("raw") || !std::io::stdout().is_terminal() || formats_stored_bytes(matches)) {
+            return Ok(None);
+        }
+        let (key, value) = if is_implicit { (Decoding::Auto, Decoding::Auto) } else { parse_all(&arguments)? };
+        let key = if uses_key(matches, talk) { key } else { Decoding::Raw };
+        let registry = if is_implicit {
+            let found = registry::find(matches, talk).inspect_err(|error| talk.warn(format!("records are not decoded: {error:#}")));
+            let Ok(Some(registry)) = found else { return Ok(None) };
+            Some(registry)
+        } else {
+            let needs_registry = [&key, &value].iter().any(|decoding| matches!(decoding, Decoding::Auto | Decoding::Registered(_)));
+            needs_registry.then(|| registry::require(matches, talk)).transpose()?
+        };
+        Ok(Some(DecodingOptions { key, value, registry, is_implicit, embeds_value: text(matches, "value") != Some("text"), talk }))
+    }
+}
+
+/// Returns the decodings of keys and values. `key=` and `value=` override an argument without a prefix.
+fn parse_all(arguments: &[&str]) -> Result<(Decoding, Decoding), Failure> {
+    let (mut key, mut value, mut both) = (None, None, None);
+    for argument in arguments {
+        let (slot, name) = match argument.split_once('=') {
+            Some(("key", name)) => (&mut key, name),
+            Some(("value", name)) => (&mut value, name),
+            _ => (&mut both, *argument),
+        };
+        let decoding = match FileSelector::parse(name) {
+            Some(file) => Decoding::Local(file.load()?),
+            None => Decoding::parse(name).map_err(|error| {
+                Failure::usage(error.to_string()).hint("a schema file must end in .avsc, .proto or .json, or start with ./")
+            })?,
+        };
+        if slot.replace(decoding).is_some() {
+            return Err(Failure::usage(format!("-s {argument} conflicts with an earlier -s")).hint("use -s key=TYPE -s value=TYPE"));
+        }
+    }
+    let both = both.unwrap_or(Decoding::Raw);
+    // Topics with a value schema often have plain keys.
+    let key = key.unwrap_or_else(|| match &both {
+        Decoding::Auto | Decoding::Registered(_) => Decoding::Auto,
+        Decoding::Raw | Decoding::Local(_) => Decoding::Raw,
+        Decoding::Primitive(_) => both.clone(),
+    });
+    Ok((key, value.unwrap_or(both)))
+}
+
+/// Returns whether keys are printed or filtered. If not, they cannot fail to decode.
+fn uses_key(matches: &ArgMatches, talk: Talk) -> bool {
+    talk.json
+        || matches.get_flag("json-lines")
+        || matches.contains_id("jq")
+        || matches.contains_id("key-delimiter")
+        || text(matches, "output").is_some_and(|output| output != "text")
+        || text(matches, "format").is_some_and(|format| format.contains("%k") || format.contains("%K"))
+        || texts(matches, "grep").iter().any(|filter| filter.trim_start_matches('!').starts_with("k:"))
+}
+
+/// Returns whether `-f` asks for sizes or bytes, which automatic decoding must not change.
+fn formats_stored_bytes(matches: &ArgMatches) -> bool {
+    text(matches, "format").is_some_and(|format| ["{hex}", "{base64}", "%K", "%V", "%S", "%R"].iter().any(|part| format.contains(part)))
+}
+
+/// Decodes records into buffers that it reuses.
+pub struct RecordDecoder<'a> {
+    key: PartDecoder<'a>,
+    value: PartDecoder<'a>,
+}
+
+struct PartDecoder<'a> {
+    options: &'a DecodingOptions,
+    part: RecordPart,
+    deserializer: Deserializer,
+    buffer: Vec<u8>,
+    has_warned: bool,
+}
+
+impl<'a> RecordDecoder<'a> {
+    pub fn new(options: &'a DecodingOptions) -> RecordDecoder<'a> {
+        let [key, value] = [(RecordPart::Key, &options.key), (RecordPart::Value, &options.value)].map(|(part, decoding)| {
+            let deserializer = Deserializer::new(decoding.clone(), options.registry.clone());
+            PartDecoder { options, part, deserializer, buffer: Vec::new(), has_warned: false }
+        });
+        RecordDecoder { key, value }
+    }
+
+    /// Returns the decoded record, and which of its parts `-J` nests. `embed` applies to a value that was not decoded.
+    pub fn decode<'r>(&'r mut self, record: &RecordView<'r>, embed: Embed) -> Result<(RecordView<'r>, Embed), Failure> {
+        let embeds_value = self.value.options.embeds_value;
+        let (key, value) = (self.key.decode(record, record.key)?, self.value.decode(record, record.value)?);
+        let embed =
+            match (key.is_some_and(|(_, is_json)| is_json), value.map_or(embed == Embed::Value, |(_, is_json)| is_json && embeds_value)) {
+                (false, false) => Embed::Nothing,
+                (false, true) => Embed::Value,
+                (true, false) => Embed::Key,
+                (true, true) => Embed::Both,
+            };
+        Ok((
+            RecordView { key: key.map(|(text, _)| text).or(record.key), value: value.map(|(text, _)| text).or(record.value), ..*record },
+            embed,
+        ))
+    }
+}
+
+impl PartDecoder<'_> {
+    /// Returns the decoded text and whether it is JSON, or `None` to keep the bytes.
+    fn decode(&mut self, record: &RecordView<'_>, bytes: Option<&[u8]>) -> Result<Option<(&[u8], bool)>, Failure> {
+        let (Some(bytes), part) = (bytes, self.part) else { return Ok(None) };
+        let header = record.headers.iter().rfind(|header| header.name == part.header().as_bytes()).and_then(|header| header.value);
+        self.buffer.clear();
+        let error = match self.deserializer.decode(bytes, header, &mut self.buffer) {
+            Ok(decoded) => return Ok(decoded.map(|decoded| (&self.buffer[..], decoded.is_json))),
+            Err(error) => error,
+        };
+        let message = format!("cannot decode the {part} at {}-{}, offset {}: {error}", record.topic, record.partition, record.offset);
+        let is_registry_failure = matches!(error, SerdeError::Registry(_));
+        if !self.options.is_implicit {
+            let failure = Failure { message, ..error.into() };
+            return Err(if is_registry_failure {
+                failure
+            } else {
+                failure.hint(format!("-s {part}=raw prints {part}s as they are stored"))
+            });
+        }
+        if !std::mem::replace(&mut self.has_warned, true) || is_registry_failure {
+            self.options.talk.warn(format!("{message}; such {part}s are printed as they are stored"));
+        }
+        if is_registry_failure {
+            // Otherwise every record would wait for the registry.
+            self.deserializer = Deserializer::new(Decoding::Raw, None);
+        }
+        Ok(None)
+    }
+}

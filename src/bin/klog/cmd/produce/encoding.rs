@@ -1,0 +1,94 @@
+//! `produce --key-schema` and `--value-schema`: encodes keys and values before they are sent.
+
+use anyhow::Context;
+use clap::ArgMatches;
+use klog::client::{Header, NewRecord};
+use klog::registry::serdes::{FileSelector, Primitive, RecordPart, SerdeError, Serializer};
+use klog::schema::Scalars;
+use klog::toolkit::format::input::Framing;
+
+use super::options::Options;
+use crate::exit::Failure;
+use crate::flags::text;
+use crate::output::Talk;
+use crate::session::registry;
+
+/// Encodes records into buffers that it reuses.
+pub struct RecordEncoder {
+    key: PartEncoder,
+    value: PartEncoder,
+}
+
+struct PartEncoder {
+    part: RecordPart,
+    serializer: Option<Serializer>,
+    scalars: Scalars,
+    buffer: Vec<u8>,
+}
+
+impl RecordEncoder {
+    /// Fetches or registers the schemas. Returns `None` if the flags name none.
+    pub fn new(matches: &ArgMatches, options: &Options, talk: Talk) -> anyhow::Result<Option<RecordEncoder>> {
+        let encoder = |part: RecordPart, scalars| {
+            let flag = format!("{part}-schema");
+            let serializer = text(matches, &flag).map(|selector| serializer(selector, part, matches, options, talk));
+            anyhow::Ok(PartEncoder { part, serializer: serializer.transpose().context(format!("--{flag}"))?, scalars, buffer: Vec::new() })
+        };
+        let scalars = if matches!(options.shape, Framing::Csv(_) | Framing::Tsv(_)) { Scalars::CsvCells } else { Scalars::Typed };
+        let (key, value) = (encoder(RecordPart::Key, Scalars::Typed)?, encoder(RecordPart::Value, scalars)?);
+        Ok((key.serializer.is_some() || value.serializer.is_some()).then_some(RecordEncoder { key, value }))
+    }
+
+    /// Returns whether a header names the former schema of a part that is encoded. Deserializers would prefer it to the new id.
+    pub fn replaces(&self, header: &Header<'_>) -> bool {
+        [&self.key, &self.value].iter().any(|encoder| encoder.serializer.is_some() && header.key == encoder.part.header().as_bytes())
+    }
+
+    /// Encodes the key and the value in place, or returns why one does not match its schema. Null stays null.
+    pub fn encode<'r>(&'r mut self, record: &mut NewRecord<'r>) -> Result<(), String> {
+        for (encoder, bytes) in [(&mut self.key, &mut record.key), (&mut self.value, &mut record.value)] {
+            if let (Some(serializer), Some(json)) = (&encoder.serializer, *bytes) {
+                encoder.buffer.clear();
+                let encoded = serializer.encode(json, encoder.scalars, &mut encoder.buffer);
+                encoded.map_err(|error| format!("the {} does not match its schema: {error}", encoder.part))?;
+                *bytes = Some(&encoder.buffer);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn serializer(selector: &str, part: RecordPart, matches: &ArgMatches, options: &Options, talk: Talk) -> anyhow::Result<Serializer> {
+    // A subject such as `hi` is also a pack string, so here those must start with a byte order.
+    let is_ambiguous = selector.chars().all(|letter| "bBhHiIqQcs".contains(letter));
+    if let Some(primitive) = Primitive::parse(selector).filter(|_| !is_ambiguous) {
+        return Ok(Serializer::primitive(primitive));
+    }
+    let Some(file) = FileSelector::parse(selector) else {
+        return Ok(Serializer::registered(&registry::require(matches, talk)?, selector).map_err(Failure::from)?);
+    };
+    let serializer = match (if file.is_bare { None } else { registry::find(matches, talk)? }, &options.topic) {
+        (None, _) => Serializer::bare(&file).inspect(|_| {
+            if !file.is_bare {
+                talk.note(format!("no schema registry is configured, so {part}s are written without a schema id"));
+            }
+        }),
+        // Subjects of imports are named like files.
+        (Some(registry), _) if !file.path.exists() => Serializer::registered(&registry, selector).map_err(|error| match error {
+            SerdeError::Registry(error) => SerdeError::Schema(format!("{}: no such file, and as a subject: {error}", file.path.display())),
+            error => error,
+        }),
+        (Some(registry), Some(topic)) => {
+            let subject = part.subject(topic.as_str());
+            Serializer::register(&registry, &subject, &file).map(|(serializer, added)| {
+                added.inspect(|id| talk.note(format!("registered {} under subject '{subject}' with id {id}", file.path.display())));
+                serializer
+            })
+        }
+        (Some(_), None) => {
+            let failure = Failure::usage(format!("a schema file is registered under TOPIC-{part}, but no topic was given"));
+            return Err(failure.hint("name the topic, or use a subject from 'klog schema register'").into());
+        }
+    };
+    Ok(serializer.map_err(Failure::from)?)
+}
