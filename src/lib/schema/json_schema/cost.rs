@@ -1,4 +1,4 @@
-//! Estimates the stack, time and memory that validating a value can take, because the validator has no limits of its own.
+//! Estimates the stack, time and memory that a schema or a value can take, because the validator has no limits of its own.
 //!
 //! The estimate assumes that every branch and every pattern applies.
 
@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use serde_json::Value;
 
 use super::graph::{Graph, NodeId, ROOT, Target};
-use crate::schema::DataError;
+use crate::schema::{DataError, SchemaError};
 
 /// The most subschemas that may be applied inside each other.
 const DEPTH_MAX: usize = 400;
@@ -15,6 +15,34 @@ const VISITS_MAX: usize = 20_000_000;
 const MEMO_MAX: usize = 1_000_000;
 const ERROR_BYTES: usize = 256;
 const ERRORS_BYTES_MAX: usize = 256 << 20;
+const DOCUMENT_BYTES_MAX: usize = 128 << 20;
+
+/// Fails if it is not safe to check and compile a schema document.
+pub(super) fn check_document(document: &Value) -> Result<(), SchemaError> {
+    if document_bytes(document, 1, 0) > DOCUMENT_BYTES_MAX {
+        return Err(SchemaError::new("the schema is too large for its depth and the length of its names; split it into references"));
+    }
+    Ok(())
+}
+
+/// The validator may keep the location of every value, and a copy of the value for each level above it.
+fn document_bytes(value: &Value, depth: usize, location_len: usize) -> usize {
+    let location_len = location_len + ["$id", "id"].iter().filter_map(|key| value[key].as_str()).map(str::len).sum::<usize>();
+    let own = ERROR_BYTES + location_len + depth * (size_of::<Value>() + value.as_str().map_or(0, str::len));
+    children(value)
+        .map(|(key, child)| depth * key.len() + document_bytes(child, depth + 1, location_len + key.len()))
+        .fold(own, usize::saturating_add)
+}
+
+fn longest_path(value: &Value) -> usize {
+    children(value).map(|(key, child)| 1 + key.len() + longest_path(child)).max().unwrap_or(0)
+}
+
+/// Returns the members of an object, or the items of an array with empty keys.
+fn children(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    let members = value.as_object().into_iter().flatten().map(|(key, member)| (key.as_str(), member));
+    members.chain(value.as_array().into_iter().flatten().map(|item| ("", item)))
+}
 
 /// Fails if it is not safe to ask the validator whether `value` is valid.
 pub(super) fn check_verdict(graph: &Graph, value: &Value) -> Result<(), DataError> {
@@ -33,7 +61,8 @@ pub(super) fn check_verdict(graph: &Graph, value: &Value) -> Result<(), DataErro
 
 /// Returns whether it is safe to ask why `value` is invalid. The validator then keeps an error and a copy of the value for every branch.
 pub(super) fn can_explain(graph: &Graph, value: &Value) -> bool {
-    Estimator::new(graph, Unit::ErrorBytes, ERRORS_BYTES_MAX).visit(ROOT, value, 0).is_some_and(|cost| cost.total <= ERRORS_BYTES_MAX)
+    let budget = ERRORS_BYTES_MAX / (1 + longest_path(value) / ERROR_BYTES);
+    Estimator::new(graph, Unit::ErrorBytes, budget).visit(ROOT, value, 0).is_some_and(|cost| cost.total <= budget)
 }
 
 /// Returns roughly how much memory a value takes.
@@ -58,6 +87,8 @@ struct Cost {
     /// Counts a subschema once for each path that leads to it.
     total: usize,
     height: usize,
+    /// How often an enclosing `unevaluated*` may repeat the work: once for each nested subschema of the same value.
+    repeats: usize,
 }
 
 struct Estimator<'a> {
@@ -85,30 +116,34 @@ impl Estimator<'_> {
             }
         };
         self.budget = self.budget.checked_sub(own).filter(|_| depth < DEPTH_MAX)?;
-        let passes =
-            if self.graph.has_unevaluated && node.edges.iter().any(|edge| edge.keyword.starts_with("unevaluated")) { 2 } else { 1 };
-        let mut cost = Cost { total: own, height: 1 };
-        let mut add = |inner: Cost, passes: usize| {
-            cost = Cost { total: cost.total.saturating_add(inner.total.saturating_mul(passes)), height: cost.height.max(inner.height + 1) };
+        let has_unevaluated = node.edges.iter().any(|edge| edge.keyword.starts_with("unevaluated"));
+        let mut cost = Cost { total: own, height: 1, repeats: 0 };
+        let mut add = |inner: Cost, repeats: usize| {
+            cost.total = cost.total.saturating_add(inner.total.saturating_mul(if has_unevaluated { 1 + repeats } else { 1 }));
+            cost.height = cost.height.max(inner.height + 1);
+            cost.repeats = cost.repeats.max(repeats);
         };
         let members = || value.as_object().into_iter().flatten();
         for (key, member) in members() {
             if let Some(property) = node.properties.get(key) {
-                add(self.visit(*property, member, depth + 1)?, 1);
+                add(self.visit(*property, member, depth + 1)?, 0);
             }
         }
         for edge in &node.edges {
             match edge.target {
-                Target::SameValue if edge.keyword == "$ref" => add(self.visit_once(edge.node, value, depth + 1)?, passes),
-                Target::SameValue => add(self.visit(edge.node, value, depth + 1)?, passes),
+                Target::SameValue => {
+                    let visit = if edge.keyword == "$ref" { Self::visit_once } else { Self::visit };
+                    let inner = visit(self, edge.node, value, depth + 1)?;
+                    add(inner, inner.repeats + 1);
+                }
                 Target::Members => {
                     for (_, member) in members() {
-                        add(self.visit(edge.node, member, depth + 1)?, 1);
+                        add(self.visit(edge.node, member, depth + 1)?, 0);
                     }
                 }
                 Target::Items => {
                     for item in value.as_array().into_iter().flatten() {
-                        add(self.visit(edge.node, item, depth + 1)?, 1);
+                        add(self.visit(edge.node, item, depth + 1)?, usize::from(edge.keyword == "contains"));
                     }
                 }
             }

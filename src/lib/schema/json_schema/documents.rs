@@ -14,6 +14,7 @@ use crate::schema::{ResolvedReference, SchemaError};
 const DEFAULT_DRAFT: &str = "http://json-schema.org/draft-07/schema#";
 /// Relative names can give one reference many URIs, and endlessly many if it refers to itself through a directory.
 const URIS_PER_REFERENCE_MAX: usize = 16;
+const URI_BYTES_MAX: usize = 2048;
 
 pub(super) struct Documents {
     pub root: Value,
@@ -64,8 +65,8 @@ impl Retrieve for Retriever {
             matching.max_by_key(|(_, path)| path.len()).map(|(at, _)| at)
         };
         let at = by_name.or_else(by_id).or_else(by_suffix).ok_or("not among the references")?;
-        if self.uses[at].fetch_add(1, Ordering::Relaxed) >= URIS_PER_REFERENCE_MAX {
-            return Err("too many different URIs lead to this reference".into());
+        if self.uses[at].fetch_add(1, Ordering::Relaxed) >= URIS_PER_REFERENCE_MAX || uri.as_str().len() > URI_BYTES_MAX {
+            return Err("the reference has too many or too long URIs".into());
         }
         Ok(self.references[at].1.clone())
     }
@@ -83,6 +84,7 @@ fn document(text: &str) -> Result<Value, SchemaError> {
     {
         members.insert("$schema".to_owned(), DEFAULT_DRAFT.into());
     }
+    super::cost::check_document(&value)?;
     if let Err(error) = jsonschema::meta::validate(&value) {
         return Err(SchemaError::new(format!("invalid JSON Schema: {}", super::validate::explain(&error, &value))));
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use jsonschema::{Draft, ReferencingError, Registry};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::cost::size_of_value;
 use super::documents::Documents;
@@ -72,6 +72,10 @@ impl Node {
         }
     }
 
+    pub fn patterns(&self) -> impl Iterator<Item = &str> {
+        self.edges("patternProperties").map(|edge| edge.key.as_str()).chain(self.keywords["pattern"].as_str())
+    }
+
     fn add_keyword<'a>(&mut self, schema: &Value, keyword: &str, value: &'a Value, child: &mut dyn FnMut(&'a Value) -> NodeId) {
         let members = value.as_object().into_iter().flatten();
         let keyword = match keyword {
@@ -133,6 +137,10 @@ impl Graph {
                         id_of(child, resolver.in_subresource(draft.create_resource_ref(child)), draft)
                     });
                 }
+            }
+            // The meta-schemas of later drafts do not check the syntax of patterns.
+            if let Some(pattern) = node.patterns().find(|pattern| !jsonschema::draft7::meta::is_valid(&json!({"pattern": pattern}))) {
+                return Err(SchemaError::new(format!("invalid JSON Schema: '{}' is not a regular expression", excerpt(pattern))));
             }
             node.bytes = size_of_value(&node.keywords);
             copied_bytes += node.bytes;

@@ -6,23 +6,19 @@ use serde_json::Value;
 
 use super::cost;
 use super::documents::Documents;
-use super::graph::Graph;
+use super::graph::{Graph, Node};
 use crate::schema::DataError;
 use crate::schema::error::{UNKNOWN_FIELD, excerpt};
 
-/// The compiler recurses through several references at a time, each nested as deeply as a document can be.
-const COMPILER_STACK_BYTES: usize = 64 << 20;
+const STACK_BYTES_MIN: usize = 32 << 20;
+const STACK_BYTES_PER_NODE: usize = 2048;
 /// Shared by all regular expressions of a schema.
 const PATTERNS_BYTES_MAX: usize = 256 << 20;
 const PATTERN_BYTES_MAX: usize = 16 << 20;
 
 pub(super) fn compile(documents: &Documents, graph: &Graph) -> Result<Validator, DataError> {
-    let patterns = graph
-        .nodes
-        .iter()
-        .flat_map(|node| node.edges("patternProperties").map(|edge| edge.key.as_str()).chain(node.keywords["pattern"].as_str()));
     // A pattern with look-around is compiled in several parts.
-    let parts_count: usize = patterns.map(|pattern| 1 + pattern.matches("(?").count()).sum();
+    let parts_count: usize = graph.nodes.iter().flat_map(Node::patterns).map(|pattern| 1 + pattern.matches("(?").count()).sum();
     let pattern_bytes = (PATTERNS_BYTES_MAX / parts_count.max(1)).min(PATTERN_BYTES_MAX);
     let build = || {
         jsonschema::options()
@@ -33,11 +29,17 @@ pub(super) fn compile(documents: &Documents, graph: &Graph) -> Result<Validator,
             .build(&documents.root)
             .map_err(|error| error.to_string())
     };
+    on_large_stack(graph, build)
+        .flatten()
+        .map_err(|reason| DataError::new("a usable JSON Schema", format!("one that does not compile ({})", excerpt(&reason))))
+}
+
+/// Compiling and dropping a validator both recurse along chains of references.
+pub(super) fn on_large_stack<T: Send>(graph: &Graph, task: impl FnOnce() -> T + Send) -> Result<T, String> {
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES_MIN + STACK_BYTES_PER_NODE * graph.nodes.len());
     std::thread::scope(|scope| {
-        let compiler = std::thread::Builder::new().stack_size(COMPILER_STACK_BYTES).spawn_scoped(scope, build);
-        compiler.map_err(|error| error.to_string())?.join().map_err(|_| "the compiler failed".to_owned())?
+        thread.spawn_scoped(scope, task).map_err(|error| error.to_string())?.join().map_err(|_| "internal error".to_owned())
     })
-    .map_err(|reason| DataError::new("a usable JSON Schema", format!("one that does not compile ({})", excerpt(&reason))))
 }
 
 pub(super) fn validate(validator: &Validator, graph: &Graph, value: &Value) -> Result<(), DataError> {

@@ -72,7 +72,7 @@ fn only_given_references_are_resolved() {
         ("{`$ref`:`#/missing`}", "1", "cannot resolve $ref.."),
         ("{`$ref`:`loop.json`}", "1", "cannot resolve $ref.."),
         ("{`properties`:{`a`:{`type`:`int`}}}", "1", "invalid JSON Schema: field properties.a.type: expected one of.."),
-        ("{`pattern`:`(`}", "1", "invalid JSON Schema.."),
+        (&format!("{{{DRAFT_2020},`pattern`:`(`}}"), "1", "invalid JSON Schema.."),
         ("`string`", "1", "invalid JSON Schema.."),
     ];
     check(&rows, |text, json| {

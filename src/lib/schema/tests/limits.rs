@@ -73,10 +73,10 @@ fn json_schema_recursion_is_limited() {
     assert_contains(&decoded(&json_schema("{`allOf`:[{`$ref`:`#`}]}"), b"1"), "circular $ref");
     let template = "{`anyOf`:[{`type`:`null`},@]}";
     assert_contains(&decoded(&chained_definitions(199, template, "{`type`:`string`}"), b"1"), "expected null or null");
-    let chain = chained_definitions(3000, template, "{}");
+    let chain = chained_definitions(300, template, "{}");
     assert_contains(&decoded(&chain, b"1"), "nested subschemas");
     assert_eq!(verdict(&chain, &chain), "SCHEMA_TOO_COMPLEX #/");
-    let deep = chained_definitions(30, &nested("{`additionalProperties`:", "@", "}", 120), "{}");
+    let deep = chained_definitions(10, &nested("{`additionalProperties`:", "@", "}", 120), "{}");
     assert_eq!(decoded(&deep, b"{}"), "{}");
     assert_eq!(verdict(&deep, &deep), "SCHEMA_TOO_COMPLEX #/");
 }
@@ -93,6 +93,33 @@ fn json_schema_expansion_is_limited() {
     assert_contains(&decoded(&unevaluated, b"{}"), "validation steps");
     let inline = chained_definitions(1, &nested("{`unevaluatedProperties`:false,`anyOf`:[", "@", "]}", 50), "{}");
     assert_contains(&decoded(&inline, b"{}"), "validation steps");
+    let contains = chained_definitions(1, &nested("{`unevaluatedItems`:false,`contains`:", "@", "}", 50), "{}");
+    assert_contains(&decoded(&contains, nested("[", "1", "]", 50).as_bytes()), "validation steps");
     let backtracking = json_schema("{`pattern`:`^(a|a(?=a))*\\\\1b$`}");
     assert_contains(&decoded(&backtracking, format!("{:?}", "a".repeat(100)).as_bytes()), "expected a string that");
+}
+
+#[test]
+fn json_schema_copies_of_values_and_locations_are_limited() {
+    let (long, numbers) = ("a".repeat(100_000), json!(vec![0; 50_000]));
+    let large = json!({"default": numbers});
+    let texts = [
+        nested("{`not`:", &large.to_string(), "}", 120),
+        json!({"properties": {&long: large}}).to_string(),
+        json!({"$id": long, "not": large}).to_string(),
+    ];
+    for text in texts {
+        assert_contains(&parse(SchemaType::Json, &text, &[]).expect_err("too large"), "too large");
+    }
+    let schema = json_schema("{`anyOf`:[false,{`additionalProperties`:{`items`:false}}]}");
+    assert_contains(&decoded(&schema, json!({long: numbers}).to_string().as_bytes()), "too costly to locate");
+}
+
+#[test]
+fn a_long_chain_of_validators_is_dropped_on_its_own_stack() {
+    let link = |at: usize| (format!("{at:04}"), json!({"items": {"$ref": format!("#/properties/{:04}", at - 1)}}));
+    let properties: Map<_, _> = (1..1000).map(link).chain([("0000".to_owned(), json!({"type": "null"}))]).collect();
+    let schema = json_schema(json!({"properties": properties}));
+    assert_eq!(decoded(&schema, b"{}"), "{}");
+    std::thread::Builder::new().stack_size(64 << 10).spawn(|| drop(schema)).expect("a thread").join().expect("no panic");
 }
