@@ -59,7 +59,7 @@ pub fn key_pair(home: &Home, name: &str) -> Result<KeyPair, ClusterError> {
     if let Some(pem) = home.read_text(name)? {
         return KeyPair::from_pem(&pem).map_err(invalid);
     }
-    let key = KeyPair::generate().map_err(invalid)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(invalid)?;
     home.write_private(name, &key.serialize_pem())?;
     Ok(key)
 }
@@ -84,7 +84,7 @@ fn certificates(ca_key: KeyPair, options: &Options) -> Result<(String, String), 
     broker.use_authority_key_identifier_extension = true;
     broker.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     broker.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    let (ca_pem, key) = (ca.self_signed(&ca_key)?.pem(), KeyPair::generate()?);
+    let (ca_pem, key) = (ca.self_signed(&ca_key)?.pem(), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?);
     Ok((ca_pem, key.serialize_pem() + &broker.signed_by(&key, &Issuer::new(ca, ca_key))?.pem()))
 }
 

@@ -30,7 +30,7 @@ pub fn info(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         let controls = cluster.controller == Some(broker.id);
         report.add(vec![broker.id.to_string(), broker.address.clone(), or_dash(broker.rack.as_ref()), yes_or_dash(controls)], Value::Null);
         // A broker that does not answer spoils nothing else.
-        let (ranges, features) = (session.wait(admin.api_versions(broker.id)), session.wait(admin.features(broker.id)));
+        let (ranges, features) = (session.wait(admin.supported_apis(broker.id)), session.wait(admin.features(broker.id)));
         let failed = ranges.as_ref().err().map(ToString::to_string);
         let ranges = ranges.unwrap_or_default();
         let features = features.unwrap_or_default();
