@@ -1,5 +1,7 @@
 //! A blocking client for any Confluent-compatible schema registry.
 
+mod tls;
+
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,12 +11,14 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use ureq::Agent;
 use ureq::http::{Method, Request, StatusCode};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::unversioned::resolver::DefaultResolver;
+use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
 
+use self::tls::TlsConnector;
 use super::config::RegistryConfig;
 use super::model::{CONTENT_TYPE, DEFAULT_CONTEXT, Guid, SchemaText, SubjectVersion, Version, integer, string};
 use super::references;
-use crate::client::security::trust;
+use crate::client::security::{tls_config, trust};
 use crate::schema::Schema;
 use crate::types::visible;
 
@@ -90,22 +94,15 @@ impl RegistryClient {
         let proxy = ureq::Proxy::try_from_env().filter(|_| !config.url().contains("http://"));
         let options = Agent::config_builder().proxy(proxy).max_redirects(0).http_status_as_error(false);
         let options = options.timeout_connect(Some(CONNECT_TIMEOUT)).timeout_global(Some(REQUEST_TIMEOUT));
-        let options = options.user_agent(concat!("klog/", env!("CARGO_PKG_VERSION"))).accept(format!("{CONTENT_TYPE}, application/json"));
+        let options =
+            options.user_agent(concat!("klog/", env!("CARGO_PKG_VERSION"))).accept(format!("{CONTENT_TYPE}, application/json")).build();
         let agent = if config.url().contains("https://") {
-            let trusted = config
-                .tls
-                .security
-                .trusted
-                .read()
+            let tls = tls_config(&config.tls.security, trust::provider())
                 .map_err(|error| RegistryError::Unreachable { url: config.url().to_owned(), reason: error.to_string() })?;
-            let roots =
-                RootCerts::Specific(Arc::new(trusted.certificates.iter().map(|der| Certificate::from_der(der).to_owned()).collect()));
-            options
-                .tls_config(TlsConfig::builder().unversioned_rustls_crypto_provider(trust::provider()).root_certs(roots).build())
-                .build()
-                .new_agent()
+            let connector = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default()).chain(TlsConnector(Arc::new(tls)));
+            Agent::with_parts(options, connector, DefaultResolver::default())
         } else {
-            options.build().new_agent()
+            options.new_agent()
         };
         Ok(RegistryClient(Arc::new(Shared { config, agent, preferred: AtomicUsize::new(0), cache: Mutex::default() })))
     }

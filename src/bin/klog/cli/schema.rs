@@ -1,6 +1,6 @@
 //! The flags of `klog schema`.
 
-use super::{Flag, Live, Verb, one, plain, plains, switch};
+use super::{Flag, Live, Verb, many, one, plain, plains, switch};
 use crate::cmd::schema;
 
 pub const REGISTRY: Flag = one(
@@ -12,15 +12,23 @@ pub const REGISTRY: Flag = one(
 )
 .named();
 const SUBJECT: Flag = plain("subject", "SUBJECT", "Subject name, e.g. orders-value");
+const FILE: Flag = plain("file", "FILE", "Schema file, or - for stdin").live(Live::Files).required();
+const TYPE: Flag = one("type", "TYPE", "Schema type [default: from the file]").choices(&["avro", "protobuf", "json-schema"]);
+const REFERENCE: Flag = many(
+    "reference",
+    "NAME=SUBJECT",
+    "Reference a registered schema (repeatable)\n\
+     NAME is the Avro type, Protobuf import or JSON Schema $ref. Append :VERSION to use a version other than the latest.",
+);
 const DELETED: Flag = switch("deleted", "Include soft-deleted versions");
 
 pub const VERB: Verb = Verb {
     name: "schema",
     about: "Manage schemas, or run a schema registry",
     more: "These subcommands work with any registry that has Confluent's REST API.",
-    examples: &[("klog schema list", "List subjects")],
+    examples: &[("klog schema register orders-value order.avsc", "Register a schema for the values of 'orders'")],
     flags: &[],
-    verbs: &[LIST, GET, DELETE, COMPATIBILITY, SERVE],
+    verbs: &[LIST, GET, REGISTER, CHECK, DELETE, COMPATIBILITY, SERVE],
     run: None,
 };
 
@@ -42,6 +50,37 @@ const GET: Verb = Verb {
     flags: &[plain("schema", "SCHEMA", "SUBJECT[:VERSION], id:N or guid:UUID").required(), DELETED, REGISTRY],
     verbs: &[],
     run: Some(schema::get),
+};
+
+const REGISTER: Verb = Verb {
+    name: "register",
+    about: "Register a schema under a subject",
+    more: "Changes nothing if the subject already has the schema. Local files that the schema imports are registered first, each under \
+           its import name, unless --reference names them.",
+    examples: &[
+        ("klog schema register orders-value order.proto", "Register a Protobuf schema and its imports"),
+        ("klog schema register orders-value order.avsc --reference shop.Money=money:1", "Use a type from another subject"),
+    ],
+    flags: &[SUBJECT.required(), FILE, TYPE, REFERENCE, switch("normalize", "Store the schema in normalized form"), REGISTRY],
+    verbs: &[],
+    run: Some(schema::register),
+};
+
+const CHECK: Verb = Verb {
+    name: "check",
+    about: "Check whether a schema is compatible with a subject",
+    more: "Applies the subject's compatibility level and registers nothing. If the schema is incompatible, prints the reasons and exits \
+           with 1.",
+    examples: &[("klog schema check orders-value order.avsc", "Check whether the schema could be registered")],
+    flags: &[
+        plain("subject", "SUBJECT", "Subject, or SUBJECT:VERSION to check against one version").required(),
+        FILE,
+        TYPE,
+        REFERENCE,
+        REGISTRY,
+    ],
+    verbs: &[],
+    run: Some(schema::check),
 };
 
 const DELETE: Verb = Verb {

@@ -72,13 +72,21 @@ pub const VERB: Verb = Verb {
         one("data", "DIR", "Data directory [default: ./klog-data]").live(Live::Folders),
         one("http", "HOST:PORT", "Serve /metrics, /healthz and /readyz\nMetrics are in Prometheus format. Disabled by default."),
         one(
+            "registry-listen",
+            "HOST:PORT",
+            "Also run a schema registry\n\
+             It connects to the first listener, as the --first-user if that requires SASL. -b and -X choose another listener, user or \
+             CA. See 'klog schema serve --help'.",
+        ),
+        one(
             "log-level",
             "LEVEL",
             concat!(
                 "Log level [default: info]\n",
                 "One of off, error, warn, info, debug and trace. ",
                 "The log goes to stderr. debug logs every client request. Add TARGET=LEVEL for one target, as in ",
-                "'warn,klog::request=debug'. The targets are klog::broker, klog::metadata, klog::group, klog::raft and klog::request. ",
+                "'warn,klog::request=debug'. The targets are klog::broker, klog::metadata, klog::group, klog::raft, ",
+                "klog::registry and klog::request. ",
                 "Overrides KLOG_LOG, which has the same syntax. Without either, -v selects debug and -q selects warn.",
             ),
         ),

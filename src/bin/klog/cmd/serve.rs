@@ -33,6 +33,7 @@ use tokio::runtime::Builder;
 use self::environment::Environment;
 use self::ignored::Ignored;
 use self::logging::Log;
+use super::schema::serve::EmbeddedRegistry;
 use super::user::new_password;
 use crate::exit::Failure;
 use crate::output::Talk;
@@ -44,6 +45,7 @@ const OWN_THREADS_MIN: usize = 5;
 pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (config, warnings) = config_of(matches, &Environment::new(std::env::vars_os()))?;
     let filter = logging::filter_of(matches, talk)?;
+    let registry = EmbeddedRegistry::prepare(matches, talk, &config)?;
     allow_descriptors();
     // A file that reaches `ulimit -f` is then refused like one on a full disk.
     signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).context("cannot install the SIGXFSZ handler")?;
@@ -57,7 +59,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         tracing::warn!(target: "klog::broker", "{warning}");
     }
     let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("cannot start the runtime")?;
-    let outcome = runtime.block_on(serve(config, talk, &log));
+    let outcome = runtime.block_on(serve(config, registry, talk, &log));
     // What works on the disk yet, such as a compaction, may take long. It ends as it would in a crash, which the next start expects of it.
     runtime.shutdown_background();
     if is_json && let Err(error) = &outcome {
@@ -75,7 +77,7 @@ fn allow_descriptors() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-async fn serve(config: ServerConfig, talk: Talk, log: &Log) -> anyhow::Result<()> {
+async fn serve(config: ServerConfig, registry: Option<EmbeddedRegistry>, talk: Talk, log: &Log) -> anyhow::Result<()> {
     let mut ends = klog::cluster::Ends::new()?;
     let (id, data) = (config.node_id, config.data.clone());
     let mut server = tokio::select! {
@@ -86,27 +88,41 @@ async fn serve(config: ServerConfig, talk: Talk, log: &Log) -> anyhow::Result<()
     // Warnings about the data directory come before the ready line.
     log.flush_briefly();
     let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
+    let url = registry.as_ref().map(|registry| &registry.url);
     let told = if talk.json {
         let more: BTreeMap<_, _> = server.listeners().skip(1).map(|(name, address)| (name, address.to_string())).collect();
         let address = server.address().to_string();
-        talk.object(&json!({ "id": id.get(), "address": address, "data": data, "metrics": metrics, "more_listeners": more }))
+        talk.object(
+            &json!({ "id": id.get(), "address": address, "data": data, "metrics": metrics, "more_listeners": more, "registry": url }),
+        )
     } else {
         let metrics = metrics.map(|metrics| format!(", metrics {metrics}")).unwrap_or_default();
         let more: String = server.listeners().skip(1).map(|(name, address)| format!(", {name} on {address}")).collect();
-        talk.line(format!("klog node {id} ready on {} (data {}{more}{metrics})", server.address(), data.display()))
+        let url = url.map(|url| format!(", registry {url}")).unwrap_or_default();
+        talk.line(format!("klog node {id} ready on {} (data {}{more}{metrics}{url})", server.address(), data.display()))
     };
     // Clients need the node, and not the line.
     if let Err(error) = told {
         tracing::warn!(target: "klog::broker", "{error}; node {id} is ready on {}", server.address());
     }
-    let failed = tokio::select! {
+    let address = server.address();
+    // The registry stops first, because its requests in progress need the broker.
+    let until_signal = async {
+        let signal = async { _ = ends.next().await };
+        let Some(registry) = registry else {
+            signal.await;
+            return Ok(());
+        };
+        registry.run(address, signal).await.context("cannot start the schema registry")
+    };
+    let outcome = tokio::select! {
         // A signal that arrives together with a fatal error must not turn it into a clean exit.
         biased;
-        why = server.failed() => Some(why),
-        _ = ends.next() => None,
+        why = server.failed() => Err(anyhow::anyhow!("the node stopped after a fatal error: {why}")),
+        outcome = until_signal => outcome,
     };
     let stopped = server.stop().await;
-    failed.map_or(Ok(()), |why| Err(anyhow::anyhow!("the node stopped after a fatal error: {why}")))?;
+    outcome?;
     stopped.map_err(|error| anyhow::anyhow!("the node stopped without flushing all data: {error}"))
 }
 

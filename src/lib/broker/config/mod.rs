@@ -1,5 +1,6 @@
 //! The configuration a node is started with, and its validation.
 
+mod client_security;
 pub mod inter_broker;
 pub mod listeners;
 

@@ -36,7 +36,8 @@ pub async fn secure_with(
     TlsConnector::from(Arc::new(tls_config(config, provider)?)).connect(name, stream).await
 }
 
-fn tls_config(config: &SecurityConfig, provider: Arc<CryptoProvider>) -> io::Result<TlsConfig> {
+/// Loads the truststore and the keystore.
+pub fn tls_config(config: &SecurityConfig, provider: Arc<CryptoProvider>) -> io::Result<TlsConfig> {
     let builder = TlsConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| bad(error, "TLS"))?.dangerous().with_custom_certificate_verifier(Arc::new(Brokers::of(config)?));
     Ok(match config.own.read()? {

@@ -3,14 +3,17 @@
 pub mod serve;
 
 use std::io::{self, IsTerminal as _, Write as _};
+use std::path::Path;
 
 use clap::ArgMatches;
+use klog::registry::serdes::SchemaFile;
 use klog::registry::{COMPATIBILITY_LEVELS, Reference, RegistryClient, RegistryError, SubjectVersion, Version};
+use klog::schema::SchemaType;
 use klog::types::visible;
 use serde_json::{Value, json};
 
-use crate::exit::Failure;
-use crate::flags::{names, text};
+use crate::exit::{FAILED, Failure, Silent};
+use crate::flags::{names, text, texts};
 use crate::output::report::{Report, list_of};
 use crate::output::{self, Talk};
 use crate::session::registry::require;
@@ -63,6 +66,43 @@ pub fn get(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         source = source.lines().map(|line| visible(&line.replace('\t', "    ")) + "\n").collect();
     }
     Ok(output::shown(writeln!(io::stdout(), "{}", source.trim_end_matches('\n')))?)
+}
+
+pub fn register(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
+    let (registry, subject, normalize) =
+        (require(matches, talk)?, text(matches, "subject").unwrap_or_default(), matches.get_flag("normalize"));
+    let schema = load(matches, &registry)?.register_imports(&registry).map_err(Failure::from)?;
+    let (result, version) = match registry.lookup(subject, &schema, normalize)? {
+        Some(existing) => ("unchanged", existing),
+        None => {
+            // Older registries respond with only the id.
+            let id = registry.register(subject, &schema, normalize)?;
+            let missing =
+                || Failure::failed("registry_error", format!("the schema got ID {id}, but the registry does not show its version"));
+            ("registered", registry.lookup(subject, &schema, normalize)?.ok_or_else(missing)?)
+        }
+    };
+    let mut object = summary(&version);
+    object["result"] = result.into();
+    let mut report = Report::new(talk, "schemas", &["subject", "version", "id", "type", "result"]);
+    report.add(row(&version, result), object);
+    report.finish()
+}
+
+pub fn check(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
+    let (subject, version) = split_version(text(matches, "subject").unwrap_or_default())?;
+    let registry = require(matches, talk)?;
+    let reasons = registry.check(subject, version, &load(matches, &registry)?.lookup_imports(&registry).map_err(Failure::from)?)?;
+    if reasons.is_empty() && live_versions(&registry, subject)?.is_empty() {
+        talk.note(format!("subject '{subject}' has no versions to check against"));
+    }
+    if talk.json {
+        talk.object(&json!({ "subject": subject, "compatible": reasons.is_empty(), "reasons": reasons }))?;
+    } else {
+        talk.line(if reasons.is_empty() { "compatible" } else { "incompatible" })?;
+        reasons.iter().try_for_each(|reason| talk.line(format!("  {reason}")))?;
+    }
+    if reasons.is_empty() { Ok(()) } else { Err(Silent(FAILED).into()) }
 }
 
 pub fn delete(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
@@ -131,6 +171,20 @@ fn versions_of(registry: &RegistryClient, subject: &str, deleted: bool, count: u
 
 fn live_versions(registry: &RegistryClient, subject: &str) -> Result<Vec<i32>, RegistryError> {
     registry.versions(subject, false).or_else(|error| if error.is_not_found() { Ok(Vec::new()) } else { Err(error) })
+}
+
+fn load(matches: &ArgMatches, registry: &RegistryClient) -> anyhow::Result<SchemaFile> {
+    let mut references = Vec::new();
+    for argument in texts(matches, "reference") {
+        let parts = argument.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty());
+        let (name, target) =
+            parts.ok_or_else(|| Failure::usage(format!("invalid --reference '{argument}': expected NAME=SUBJECT[:VERSION]")))?;
+        let (subject, version) = split_version(target)?;
+        let version = registry.version(subject, version.unwrap_or(Version::Latest))?.version;
+        references.push(Reference { name: name.to_owned(), subject: subject.to_owned(), version });
+    }
+    let schema_type = text(matches, "type").and_then(|name| SchemaType::from_name(name.trim_end_matches("-schema")));
+    Ok(SchemaFile::load(Path::new(text(matches, "file").unwrap_or_default()), schema_type, &references).map_err(Failure::from)?)
 }
 
 /// Splits `SUBJECT[:VERSION]`. A subject may itself contain colons.

@@ -1,9 +1,11 @@
 //! Runs a schema registry, alone (`klog schema serve`) or inside a broker (`klog serve --registry-listen`).
 
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::Password;
+use klog::broker::ServerConfig;
+use klog::client::{ClientConfig, Password};
 use klog::registry::{RegistryServer, RegistryServerConfig};
 use klog::toolkit::listeners::parse_listen_address;
 use klog::types::TopicName;
@@ -52,6 +54,65 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     });
     runtime.shutdown_background();
     outcome
+}
+
+/// The registry of `klog serve`. It is an ordinary client of the broker.
+pub struct EmbeddedRegistry {
+    pub url: String,
+    listener: TcpListener,
+    config: RegistryServerConfig,
+}
+
+impl EmbeddedRegistry {
+    /// Validates the flags and binds the port, before the broker starts.
+    pub fn prepare(matches: &ArgMatches, talk: Talk, broker: &ServerConfig) -> anyhow::Result<Option<EmbeddedRegistry>> {
+        let Some(address) = text(matches, "registry-listen") else { return Ok(None) };
+        let mut config = RegistryServerConfig::new(client_config(matches, talk, broker)?);
+        config.requires_auth |= broker.requires_authentication();
+        add_users(&mut config)?;
+        // The other nodes may start much later, and the topic must not be created with fewer replicas because of that.
+        config.replicas = broker.cluster.as_ref().filter(|cluster| cluster.voters.len() >= 3).map(|_| 3);
+        config.start_timeout = Duration::MAX;
+        let listener = bind("--registry-listen", address)?;
+        Ok(Some(EmbeddedRegistry { url: format!("http://{}", listener.local_addr()?), listener, config }))
+    }
+
+    /// Serves until `stop` completes, or fails to start. `broker` is the address of the first listener.
+    pub async fn run(mut self, mut broker: SocketAddr, stop: impl Future<Output = ()> + Send) -> anyhow::Result<()> {
+        if broker.ip().is_unspecified() {
+            broker.set_ip(if broker.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+        }
+        if self.config.client.bootstrap_servers.is_empty() {
+            self.config.client.bootstrap_servers.push(broker.to_string());
+        }
+        let mut stop = Box::pin(stop);
+        let server = tokio::select! {
+            loaded = RegistryServer::load(self.config) => loaded?,
+            () = &mut stop => return Ok(()),
+        };
+        server.serve(self.listener.try_into()?, stop).await;
+        Ok(())
+    }
+}
+
+/// Returns the client that `-b` and `-X` describe. Without `-b`, it has no brokers yet and suits the first listener.
+fn client_config(matches: &ArgMatches, talk: Talk, broker: &ServerConfig) -> anyhow::Result<ClientConfig> {
+    let typed = session::typed_brokers(matches);
+    let (brokers, origin) = typed.unwrap_or(("localhost:0", "this node"));
+    let mut client = session::config_of_own(matches, Talk { verbose: false, ..talk }, brokers, origin)?.client;
+    let security = &mut client.security;
+    if typed.is_none() {
+        client.bootstrap_servers.clear();
+        let listener = broker.client_security();
+        (security.tls, security.login, security.mechanism) = (listener.tls, listener.login, security.mechanism.or(listener.mechanism));
+    }
+    if security.login && security.username.is_empty() && security.password.reveal().is_empty() && security.oauth.endpoint.is_none() {
+        let missing = Failure::usage("--registry-listen: the registry needs a user, because the listener requires SASL");
+        let user = broker.first_user.as_ref().ok_or(missing.hint("pass --first-user, or -X sasl.username=NAME with KLOG_SASL_PASSWORD"))?;
+        (security.username, security.password) = (user.name.clone(), user.password.clone());
+    }
+    security.check_files()?;
+    Ok(client)
 }
 
 fn add_users(config: &mut RegistryServerConfig) -> Result<(), Failure> {

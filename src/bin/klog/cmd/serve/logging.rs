@@ -15,7 +15,7 @@ use crate::exit::Failure;
 use crate::output::Talk;
 
 const FILTER_VARIABLE: &str = "KLOG_LOG";
-const TARGETS: [&str; 6] = ["klog", "klog::broker", "klog::metadata", "klog::group", "klog::raft", "klog::request"];
+const TARGETS: [&str; 7] = ["klog", "klog::broker", "klog::metadata", "klog::group", "klog::raft", "klog::registry", "klog::request"];
 /// Lines are dropped while this much is waiting for stderr.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
