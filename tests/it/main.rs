@@ -76,6 +76,7 @@ mod quorum;
 mod raw;
 mod rdkafka;
 mod refused_calls;
+mod registry;
 mod replication;
 mod serve;
 mod support;

@@ -1,0 +1,100 @@
+//! The schema registry and `klog schema`, as real processes. This file has the fixture; the tests are in `registry/`.
+
+mod api;
+mod cli;
+mod storage;
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Command, Stdio};
+
+use serde_json::{Value, json};
+
+use crate::place::Place;
+use crate::support::{LONG, Node};
+
+const ONE_COORDINATOR: &str = "transaction.state.log.num.partitions=1";
+
+/// A `klog schema serve` process. Dropping it kills it.
+struct Registry {
+    child: Child,
+    url: String,
+}
+
+fn broker() -> Node {
+    Node::start_with(&["--set", ONE_COORDINATOR, "--set", "log.cleaner.backoff.ms=50", "--set", "log.retention.check.interval.ms=50"])
+}
+
+impl Registry {
+    fn start(brokers: &str) -> Registry {
+        Registry::spawn(&mut Place::new().command(&["-b", brokers]))
+    }
+
+    fn spawn(klog: &mut Command) -> Registry {
+        let child = klog.args(["schema", "serve", "--listen", "127.0.0.1:0"]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut registry = Registry { child, url: String::new() };
+        registry.url = BufReader::new(registry.child.stdout.as_mut().unwrap()).lines().next().expect("the registry exited").unwrap();
+        registry
+    }
+
+    /// Returns the body, after checking that an error has its JSON form and the status of its code.
+    fn call(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Value {
+        let agent = ureq::Agent::config_builder().proxy(None).http_status_as_error(false).timeout_global(Some(LONG)).build().new_agent();
+        let request = ureq::http::Request::builder().method(method).uri(format!("{}{path}", self.url));
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let response =
+            if body.is_empty() { agent.run(request.body(()).unwrap()) } else { agent.run(request.body(body.as_bytes()).unwrap()) };
+        let (head, mut body) = response.unwrap().into_parts();
+        let body: Value = serde_json::from_reader(body.as_reader()).unwrap();
+        let is_error = body["error_code"].to_string().starts_with(head.status.as_str()) && body["message"].is_string();
+        assert_ne!(head.status == 200, is_error, "{method} {path}: {} {body}", head.status);
+        body
+    }
+
+    fn get(&self, path: &str) -> Value {
+        self.call("GET", path, &[], "")
+    }
+
+    fn register(&self, subject: &str, schema: &Value) -> Value {
+        self.call("POST", &format!("/subjects/{subject}/versions"), &[], &json!({ "schema": schema.to_string() }).to_string())
+    }
+
+    /// Runs lines of `METHOD PATH [BODY] => EXPECTED`. A `schema` that is an object or an array is sent as its text.
+    #[track_caller]
+    fn run(&self, script: &str) {
+        for line in script.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            let (request, expected) = line.split_once(" => ").unwrap();
+            let words: Vec<&str> = request.splitn(3, ' ').chain([""]).collect();
+            let mut body = words[2].to_owned();
+            if let Some(mut object) = body.parse::<Value>().ok().filter(|body| body["schema"].is_object() || body["schema"].is_array()) {
+                object["schema"] = object["schema"].to_string().into();
+                body = object.to_string();
+            }
+            let expected = expected.strip_prefix("error ").map_or(expected.to_owned(), |code| format!(r#"{{"error_code":{code}}}"#));
+            let response = self.call(words[0], words[1], &[], &body);
+            assert!(matches(&response, &expected.parse().unwrap()), "{line}\ngot {response}");
+        }
+    }
+}
+
+impl Drop for Registry {
+    fn drop(&mut self) {
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+/// An object may have more fields than expected, and a string that starts with `~` is a substring.
+fn matches(actual: &Value, expected: &Value) -> bool {
+    match (actual, expected) {
+        (Value::Object(_), Value::Object(fields)) => {
+            actual["error_code"] == expected["error_code"] && fields.iter().all(|(name, value)| matches(&actual[name], value))
+        }
+        (Value::Array(actual), Value::Array(items)) => actual.len() == items.len() && actual.iter().zip(items).all(|(a, b)| matches(a, b)),
+        (Value::String(actual), Value::String(text)) if text.starts_with('~') => actual.contains(&text[1..]),
+        _ => actual == expected,
+    }
+}
+
+/// Returns an Avro record that is compatible with any other that this returns.
+fn record_with(field: &str) -> Value {
+    json!({ "type": "record", "name": "R", "fields": [{ "name": field, "type": "int", "default": 0 }] })
+}
