@@ -109,6 +109,34 @@ impl Admin {
         Ok(each)
     }
 
+    /// Returns the log end offsets of one broker's replicas, whether they lead or follow. They include uncommitted records.
+    ///
+    /// Partitions that the broker does not host or reports an error for are omitted. The request is not retried.
+    pub async fn replica_log_ends(
+        &self,
+        broker: BrokerId,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+        const DEBUGGING_REPLICA_ID: i32 = -2;
+        let latest = |tp: &TopicPartition| {
+            (
+                tp.clone(),
+                ListPartition { partition_index: tp.partition.get(), current_leader_epoch: -1, timestamp: OffsetSpec::Latest.wire() },
+            )
+        };
+        let mut request = ListOffsetsRequest { replica_id: DEBUGGING_REPLICA_ID, timeout_ms: self.timeout_ms(), ..Default::default() };
+        for (name, partitions) in by_topic(&Vec::from_iter(partitions.iter().map(latest))) {
+            request.topics.push(ListTopic { name, partitions: partitions.into_iter().map(|(_, partition)| partition).collect() });
+        }
+        let mut ends = BTreeMap::new();
+        for topic in Admin::ask(self.client.clone(), broker, request, self.patience).await?.topics {
+            for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
+                ends.extend(known_partition(&topic.name, partition.partition_index).zip(Offset::new(partition.offset)));
+            }
+        }
+        Ok(ends)
+    }
+
     /// Before version 7 the number that asks for the largest timestamp is a time like any other, and the oldest record is the answer;
     /// or the broker knows the number, and says that the version does not.
     async fn refuse_newest(&self, asked: &BTreeSet<&TopicPartition>, each: &mut Each<TopicPartition, ListedOffset>) {

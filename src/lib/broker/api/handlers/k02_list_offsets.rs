@@ -145,9 +145,9 @@ fn find(partition: &Partition, place: Place, known: Option<LeaderEpoch>, sees: S
         Sees::Debugger => partition.marks_of_any(known)?,
     };
     let upper = match sees {
-        Sees::Client(Isolation::Uncommitted) | Sees::Debugger => marks.high_watermark,
+        Sees::Client(Isolation::Uncommitted) => marks.high_watermark,
         Sees::Client(Isolation::Committed) => marks.last_stable,
-        Sees::Everything => marks.log_end,
+        Sees::Everything | Sees::Debugger => marks.log_end,
     };
     // A leader that does not know yet how far records are committed must not say that there are none (KIP-207).
     let settled = || match sees {
