@@ -5,6 +5,8 @@ pub mod broker;
 pub mod client;
 pub mod cluster;
 pub mod config;
+#[doc(hidden)]
+pub mod console;
 pub mod controller;
 pub mod group;
 mod http;

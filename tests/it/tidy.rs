@@ -28,16 +28,18 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("http", &[]),
     ("registry", &["types", "config", "schema", "client", "http"]),
     ("cluster", &["types", "os", "wire", "config", "client"]),
+    ("console", &["types", "os", "schema", "client", "http", "registry", "toolkit", "cluster"]),
     ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn", "partition"]),
 ];
 /// What the binary may name as `klog::Y`.
-const BINARY_MAY_IMPORT: &[&str] = &["types", "config", "client", "broker", "cluster", "inspect", "toolkit", "schema", "registry"];
+const BINARY_MAY_IMPORT: &[&str] =
+    &["types", "config", "client", "broker", "cluster", "inspect", "toolkit", "schema", "registry", "console"];
 /// The modules of the binary; each may name those before it.
 const BINARY_ORDER: &[&str] = &["exit", "flags", "output", "process", "session", "cmd", "cli", "main"];
 /// Modules that are pure: no clock, no thread, no order that depends on a hasher.
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn"];
 /// Modules in which futures may be awaited.
-const ASYNC: &[&str] = &["client", "broker", "cluster", "toolkit", "http", "registry"];
+const ASYNC: &[&str] = &["client", "broker", "cluster", "toolkit", "http", "registry", "console"];
 const LINES_MAX: usize = 800;
 
 /// A Rust file, taken apart.

@@ -7,6 +7,7 @@ mod bench;
 mod cluster;
 pub mod completion;
 mod config;
+mod console;
 mod consume;
 mod group;
 mod habits;
@@ -60,6 +61,7 @@ pub const VERBS: &[Verb] = &[
     schema::VERB,
     cluster::VERB,
     top::VERB,
+    console::VERB,
     config::CONFIG,
     access::USER,
     access::QUOTA,

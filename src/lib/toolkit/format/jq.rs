@@ -54,7 +54,15 @@ impl JqFilter {
             jaq_json::read::parse_single(&envelope)
         };
         // jaq rejects unpaired surrogates, so such a value stays a string.
-        let input = parse(embed).or_else(|_| parse(Embed::Nothing)).map_err(|error| error.to_string())?;
+        self.evaluate(parse(embed).or_else(|_| parse(Embed::Nothing)).map_err(|error| error.to_string())?)
+    }
+
+    /// Like [`JqFilter::run`], for an envelope that is already JSON text.
+    pub fn run_json(&self, envelope: &[u8]) -> Result<Vec<JqResult>, String> {
+        self.evaluate(jaq_json::read::parse_single(envelope).map_err(|error| error.to_string())?)
+    }
+
+    fn evaluate(&self, input: Val) -> Result<Vec<JqResult>, String> {
         let context = Ctx::<JustLut<Val>>::new(&self.0.lut, Vars::new([]));
         let (mut results, mut bytes_len) = (Vec::new(), 0);
         for result in self.0.id.run((context, input)) {

@@ -163,13 +163,13 @@ pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
 }
 
 /// Returns whether `bytes` is exactly one JSON value in UTF-8.
-pub(super) fn is_valid(bytes: &[u8]) -> bool {
+pub fn is_valid(bytes: &[u8]) -> bool {
     let mut scanner = Scanner::new(bytes);
     scanner.value().is_ok() && scanner.next_token().is_err() && str::from_utf8(bytes).is_ok()
 }
 
 /// Splits valid JSON into scalars and single punctuation or whitespace bytes.
-pub(super) fn tokens(mut json: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub fn tokens(mut json: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let len = match json.first()? {
             b'"' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n' => Scanner::new(json).value().ok()?.len(),

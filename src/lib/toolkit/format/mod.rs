@@ -6,7 +6,7 @@ pub mod filter;
 pub mod input;
 pub mod internal;
 pub mod jq;
-mod json;
+pub mod json;
 pub mod jsonl;
 pub mod offset_expr;
 pub mod offsets_csv;

@@ -1,0 +1,69 @@
+// Helpers that the other modules share.
+
+const TOAST_MS = 6000;
+
+/**
+ * Returns an element that the template is known to contain.
+ * @param {string} selector
+ * @param {ParentNode} root
+ * @returns {HTMLElement}
+ */
+export function find(selector, root = document) {
+  const element = root.querySelector(selector);
+  if (!(element instanceof HTMLElement)) throw new Error(`the page has no ${selector}`);
+  return element;
+}
+
+/**
+ * Sets text only if it differs, which keeps a selection and avoids repeated announcements.
+ * @param {string} selector
+ * @param {string} text
+ */
+export function setText(selector, text) {
+  const element = find(selector);
+  if (element.textContent !== text) element.textContent = text;
+}
+
+/**
+ * @param {string} className
+ * @param {string} textContent
+ */
+export function paragraph(className, textContent) {
+  return Object.assign(document.createElement("p"), { className, textContent });
+}
+
+/**
+ * @param {string} message
+ * @param {"good" | "bad"} tone
+ */
+export function toast(message, tone = "good") {
+  const element = paragraph(`notice ${tone}`, message);
+  find("#toasts").replaceChildren(element);
+  setTimeout(() => element.remove(), tone === "good" ? TOAST_MS : 3 * TOAST_MS);
+}
+
+/**
+ * Like `fetch`, but throws the server's message if the request fails.
+ * @param {string} url
+ * @param {RequestInit} options
+ */
+export async function request(url, options = {}) {
+  // This Accept header selects the format of errors.
+  const response = await fetch(url, { ...options, headers: { accept: "application/json" } });
+  if (response.ok) return response;
+  const body = await response.json().catch(() => ({ error: `the request failed with HTTP status ${response.status}` }));
+  throw new Error(body.error);
+}
+
+/** @param {unknown} error */
+export function messageOf(error) {
+  return error instanceof Error && !(error instanceof TypeError) ? error.message : "cannot reach the console; is 'klog console' running?";
+}
+
+/**
+ * Parses HTML that the server's templates have rendered and escaped.
+ * @param {string} html
+ */
+export function parse(html) {
+  return new DOMParser().parseFromString(html, "text/html").body;
+}

@@ -1,0 +1,119 @@
+// Submits forms in the background, so that an error keeps the input, and updates their equivalent command.
+
+import { find, messageOf, request, setText, toast } from "./dom.js";
+import { refresh } from "./live.js";
+
+const DEBOUNCE_MS = 150;
+let debounce = 0;
+let preview = new AbortController();
+
+/**
+ * Unlike a native submission, this does not turn newlines into CRLF.
+ * @param {HTMLFormElement} form
+ */
+function fieldsOf(form) {
+  return [...new FormData(form)].map(([name, value]) => [name, String(value)]);
+}
+
+/**
+ * @param {string} url
+ * @param {string[][]} fields
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<{message?: string, location?: string, confirm?: string, command?: string}>}
+ */
+async function post(url, fields, signal) {
+  return (await request(url, { method: "POST", body: new URLSearchParams(fields), signal })).json();
+}
+
+/**
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement} button
+ */
+async function submit(form, button) {
+  const url = button.getAttribute("formaction") ?? form.action;
+  const alert = form.querySelector("[role=alert]");
+  alert?.replaceChildren();
+  button.ariaBusy = "true";
+  try {
+    const fields = fieldsOf(form);
+    let reply = await post(url, fields);
+    if (reply.confirm && confirm(reply.confirm)) reply = await post(url, [...fields, ["confirmed", "on"]]);
+    if (reply.location) {
+      // The button stays busy until the next page loads, which prevents a duplicate.
+      addEventListener("pagehide", () => (button.ariaBusy = null));
+      sessionStorage.setItem("klog-toast", reply.message ?? "");
+      return location.assign(reply.location);
+    }
+    if (reply.message) {
+      toast(reply.message);
+      refresh();
+    }
+  } catch (error) {
+    if (alert) alert.textContent = messageOf(error);
+    else toast(messageOf(error), "bad");
+  }
+  button.ariaBusy = null;
+}
+
+/** @param {HTMLFormElement} form */
+async function showCommand(form) {
+  preview.abort();
+  preview = new AbortController();
+  const { signal } = preview;
+  try {
+    setText("#command", (await post(form.action, [["preview", "on"], ...fieldsOf(form)], signal)).command ?? "");
+  } catch (error) {
+    if (!signal.aborted) setText("#command", `# ${messageOf(error).replace(/\s+/g, " ")}`);
+  }
+}
+
+/** @param {HTMLFormElement} form */
+function applyFilter(form) {
+  history.replaceState(null, "", `?${new URLSearchParams(fieldsOf(form))}`);
+  refresh();
+}
+
+/** @param {HTMLFormElement} form */
+function edited(form) {
+  clearTimeout(debounce);
+  if ("preview" in form.dataset) debounce = setTimeout(showCommand, DEBOUNCE_MS, form);
+  if ("filter" in form.dataset) debounce = setTimeout(applyFilter, DEBOUNCE_MS, form);
+  if (form.dataset.outdates) document.querySelector(form.dataset.outdates)?.remove();
+}
+
+/**
+ * Handles the controls of the record editor.
+ * @param {HTMLFormElement} form
+ * @param {Element} target
+ */
+function editorClicked(form, target) {
+  if (target.closest("#add-header")) {
+    const template = /** @type {HTMLTemplateElement} */ (find("#new-header"));
+    const row = document.importNode(find(".header", template.content), true);
+    template.before(row);
+    find("textarea", row).focus();
+  } else if (target.closest("[data-remove]")) {
+    target.closest(".header")?.remove();
+    find("#add-header").focus();
+  } else {
+    return;
+  }
+  edited(form);
+}
+
+document.addEventListener("submit", (event) => {
+  const { target: form, submitter } = event;
+  if (!(form instanceof HTMLFormElement) || form.method !== "post") return;
+  event.preventDefault();
+  if (submitter && !submitter.ariaBusy) submit(form, submitter);
+});
+
+for (const form of document.forms) {
+  form.addEventListener("input", () => edited(form));
+  form.addEventListener("click", ({ target }) => target instanceof Element && editorClicked(form, target));
+  if (form.matches("[data-preview]:valid:not(:has(button:disabled))")) showCommand(form);
+}
+
+const message = sessionStorage.getItem("klog-toast");
+sessionStorage.removeItem("klog-toast");
+if (message) toast(message);

@@ -1,0 +1,74 @@
+// Polls the page's own URL and patches its [data-live] region in place, so that focus, selection and scrolling survive.
+
+import { find, messageOf, parse, request, setText } from "./dom.js";
+
+let timer = 0;
+let pending = new AbortController();
+let intervalMs = Number(find("#main").dataset.refreshMs);
+
+/** @param {Node} node */
+function keyOf(node) {
+  return `${node.nodeName}#${node instanceof Element ? node.id : ""}`;
+}
+
+/**
+ * Makes `current` equal to `next`. Selected text keeps its value until it is deselected.
+ * @param {Node} current
+ * @param {Node} next
+ */
+function patch(current, next) {
+  if (current.isEqualNode(next)) return;
+  if (!(current instanceof Element && next instanceof Element)) {
+    const selection = getSelection();
+    if (!selection || selection.isCollapsed || !selection.containsNode(current, true)) current.nodeValue = next.nodeValue;
+    return;
+  }
+  for (const name of current.getAttributeNames()) {
+    if (!next.hasAttribute(name) && name !== "aria-busy") current.removeAttribute(name);
+  }
+  for (const { name, value } of next.attributes) {
+    if (current.getAttribute(name) !== value) current.setAttribute(name, value);
+  }
+  // Nodes are inserted and removed but never moved, because a move loses focus.
+  const old = [...current.childNodes];
+  for (const child of [...next.childNodes]) {
+    const index = old.findIndex((node, at) => (at === 0 || child instanceof Element) && keyOf(node) === keyOf(child));
+    if (index < 0) {
+      current.insertBefore(child, old[0] ?? null);
+    } else {
+      patch(old[index], child);
+      old.splice(0, index + 1).slice(0, index).forEach((node) => node.remove());
+    }
+  }
+  old.forEach((node) => node.remove());
+}
+
+function schedule() {
+  const region = document.querySelector("[data-live], [data-retry]");
+  if (region) timer = setTimeout(refresh, Number(region.getAttribute("data-live")) || intervalMs);
+}
+
+/** Updates the page now. An error page reloads once its URL works again. */
+export async function refresh() {
+  clearTimeout(timer);
+  pending.abort();
+  if (document.hidden) return schedule();
+  pending = new AbortController();
+  const { signal } = pending;
+  const region = document.querySelector("[data-live]");
+  try {
+    const next = parse(await (await request(location.href, { signal })).text());
+    if (!region) return location.reload();
+    patch(region, find("[data-live]", next));
+    patch(find("#command"), find("#command", next));
+    intervalMs = Number(find("#main", next).dataset.refreshMs);
+    setText("#stale", "");
+  } catch (error) {
+    if (signal.aborted) return;
+    if (region) setText("#stale", `Showing the last known state and retrying: ${messageOf(error)}`);
+    else setText("#error", messageOf(error));
+  }
+  schedule();
+}
+
+schedule();

@@ -1,0 +1,117 @@
+//! Errors and warnings as a page shows them.
+
+use std::sync::Mutex;
+
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+
+use super::lock;
+use crate::client::{ClientError, ErrorCode};
+use crate::registry::RegistryError;
+use crate::toolkit::{Reporter, ToolError};
+
+pub type Result<T> = std::result::Result<T, PageError>;
+
+#[derive(Debug)]
+pub struct PageError {
+    pub status: StatusCode,
+    title: &'static str,
+    pub message: String,
+}
+
+impl PageError {
+    pub fn new(status: StatusCode, title: &'static str, message: impl ToString) -> PageError {
+        PageError { status, title, message: message.to_string() }
+    }
+
+    pub fn invalid(message: impl ToString) -> PageError {
+        PageError::new(StatusCode::BAD_REQUEST, "Invalid request", message)
+    }
+
+    pub fn not_found(message: impl ToString) -> PageError {
+        PageError::new(StatusCode::NOT_FOUND, "Not found", message)
+    }
+
+    pub fn forbidden(message: impl ToString) -> PageError {
+        PageError::new(StatusCode::FORBIDDEN, "Not allowed", message)
+    }
+
+    pub fn conflict(message: impl ToString) -> PageError {
+        PageError::new(StatusCode::CONFLICT, "Conflict", message)
+    }
+
+    pub fn internal(message: impl ToString) -> PageError {
+        PageError::new(StatusCode::INTERNAL_SERVER_ERROR, "Internal error", message)
+    }
+
+    /// An error after which the browser retries.
+    pub fn unavailable(title: &'static str, message: impl ToString) -> PageError {
+        PageError::new(StatusCode::SERVICE_UNAVAILABLE, title, message)
+    }
+
+    pub fn json(&self) -> Value {
+        json!({ "title": self.title, "error": self.message, "retry": self.status == StatusCode::SERVICE_UNAVAILABLE })
+    }
+
+    fn of_client(error: &ClientError, message: String) -> PageError {
+        use ErrorCode::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
+        match (error, error.code()) {
+            (ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. }, _) => PageError::not_found(message),
+            (ClientError::Login { .. } | ClientError::NoToken { .. }, _) => {
+                PageError::new(StatusCode::BAD_GATEWAY, "Cannot authenticate to the brokers", message)
+            }
+            (_, Some(ClusterAuthorizationFailed | GroupAuthorizationFailed | TopicAuthorizationFailed)) => PageError::forbidden(message),
+            (ClientError::NoBroker { .. } | ClientError::Timeout { .. }, _) => PageError::unavailable("Cannot reach the brokers", message),
+            _ if error.is_retriable() => PageError::unavailable("The cluster is unavailable", message),
+            _ => PageError::new(StatusCode::BAD_REQUEST, "The request failed", message),
+        }
+    }
+}
+
+impl From<ClientError> for PageError {
+    fn from(error: ClientError) -> PageError {
+        PageError::of_client(&error, error.to_string())
+    }
+}
+
+impl From<ToolError> for PageError {
+    fn from(error: ToolError) -> PageError {
+        let message = error.hint.as_ref().map_or_else(|| error.to_string(), |hint| format!("{error}\n{hint}"));
+        match error.client_error() {
+            Some(cause) => PageError::of_client(cause, message),
+            None => PageError::invalid(message),
+        }
+    }
+}
+
+impl From<RegistryError> for PageError {
+    fn from(error: RegistryError) -> PageError {
+        match error {
+            _ if error.is_not_found() => PageError::not_found(error),
+            RegistryError::Unreachable { .. } => PageError::unavailable("Cannot reach the schema registry", error),
+            _ => PageError::new(StatusCode::BAD_GATEWAY, "The schema registry request failed", error),
+        }
+    }
+}
+
+/// Collects the problems that leave a page incomplete.
+#[derive(Default)]
+pub struct Warnings(Mutex<Vec<String>>);
+
+impl Warnings {
+    pub fn take(&self) -> Vec<String> {
+        std::mem::take(&mut lock(&self.0))
+    }
+}
+
+impl Reporter for Warnings {
+    fn warn(&self, message: &str) {
+        lock(&self.0).push(message.to_owned());
+    }
+
+    fn info(&self, message: &str) {
+        self.warn(message);
+    }
+
+    fn debug(&self, _: &str) {}
+}

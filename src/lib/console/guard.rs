@@ -1,0 +1,118 @@
+//! Checks Host, Origin, the token and read-only mode before any route runs, and adds security headers to every response.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Redirect, Response};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use subtle::ConstantTimeEq;
+
+use super::error::{PageError, Result};
+use super::request::header_text;
+use super::{Console, ConsoleConfig, render};
+
+const RESPONSE_HEADERS: [(&str, &str); 6] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
+         base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "strict-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cache-control", "no-store"),
+];
+
+pub struct Guard {
+    is_loopback: bool,
+    read_only: bool,
+    token: Option<String>,
+    /// Cookies ignore ports, so the name includes the port to let several consoles share a host.
+    cookie_prefix: String,
+}
+
+impl Guard {
+    pub fn new(address: SocketAddr, config: &ConsoleConfig) -> io::Result<Guard> {
+        let security = &config.client.security;
+        let has_credentials = security.login
+            || security.own.source.is_some()
+            || security.own.key.is_some()
+            || config.registry.as_ref().is_some_and(|registry| registry.has_credentials());
+        let is_loopback = address.ip().is_loopback();
+        let mut token = config.token.clone();
+        if token.is_none() && (has_credentials || !is_loopback) {
+            let mut random = [0; 24];
+            getrandom::fill(&mut random).map_err(|error| io::Error::other(error.to_string()))?;
+            token = Some(URL_SAFE_NO_PAD.encode(random));
+        }
+        Ok(Guard { is_loopback, read_only: config.read_only, token, cookie_prefix: format!("klog_console_{}=", address.port()) })
+    }
+
+    pub fn token(&self) -> Option<&str> {
+        self.token.as_deref()
+    }
+
+    /// Returns `None` to admit the request, or the redirect that exchanges a token in the URL for a cookie.
+    fn check(&self, request: &Request) -> Result<Option<Response>> {
+        self.check_source(request)?;
+        let path = request.uri().path();
+        if let Some(token) = self.token().filter(|_| path != "/healthz" && !path.starts_with("/assets/")) {
+            let is_valid = |given: Option<&str>| given.is_some_and(|given| given.as_bytes().ct_eq(token.as_bytes()).into());
+            let query = request.uri().query().unwrap_or_default().split('&');
+            if query.clone().any(|pair| is_valid(pair.strip_prefix("token="))) {
+                let rest = query.filter(|pair| !pair.starts_with("token=")).collect::<Vec<_>>().join("&");
+                // A browser would read "//host" as another site.
+                let location = format!("/{}?{rest}", path.trim_start_matches(['/', '\\']));
+                let cookie = format!("{}{token}; Path=/; HttpOnly; SameSite=Lax", self.cookie_prefix);
+                return Ok(Some(([(header::SET_COOKIE, cookie)], Redirect::to(location.trim_end_matches('?'))).into_response()));
+            }
+            let [cookies, authorization] = ["cookie", "authorization"].map(|name| header_text(request.headers(), name).unwrap_or_default());
+            let has_cookie = cookies.split(';').any(|cookie| is_valid(cookie.trim().strip_prefix(&self.cookie_prefix)));
+            if !has_cookie && !is_valid(authorization.strip_prefix("Bearer ")) {
+                let message = "Open the URL that 'klog console' printed when it started, or enter the token from that URL.";
+                return Err(PageError::new(StatusCode::UNAUTHORIZED, "A valid token is required", message));
+            }
+        }
+        if self.read_only && !request.method().is_safe() {
+            return Err(PageError::forbidden("the console was started with --read-only"));
+        }
+        Ok(None)
+    }
+
+    fn check_source(&self, request: &Request) -> Result<()> {
+        let get = |name| header_text(request.headers(), name);
+        // On other addresses any name may lead here, and the token defeats DNS rebinding.
+        if self.is_loopback && !crate::http::is_local_host(request.headers()) {
+            return Err(PageError::forbidden("unexpected Host header: open the console as localhost or by its IP address"));
+        }
+        let is_own_origin = match get("origin") {
+            Some(origin) => origin.split_once("://").is_some_and(|(_, host)| Some(host) == get("host").as_deref()),
+            None => request.method().is_safe(),
+        };
+        // Other sites may link to a page, but may not load anything in the background.
+        let is_embedded = matches!(get("sec-fetch-site").as_deref(), Some("cross-site" | "same-site"))
+            && get("sec-fetch-dest").as_deref() != Some("document");
+        if !is_own_origin || is_embedded {
+            return Err(PageError::forbidden("cross-origin request: the Origin header must match the Host header"));
+        }
+        Ok(())
+    }
+}
+
+pub async fn middleware(State(console): State<Arc<Console>>, request: Request, next: Next) -> Response {
+    let mut response = match console.guard.check(&request) {
+        Ok(None) => next.run(request).await,
+        Ok(Some(redirect)) => redirect,
+        Err(error) => render::rejection(request.headers(), &error),
+    };
+    for (name, value) in RESPONSE_HEADERS {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}

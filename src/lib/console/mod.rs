@@ -1,0 +1,133 @@
+//! The web console: server-rendered pages about any Kafka cluster. `README.md` has the design notes.
+
+mod chart;
+mod command;
+mod error;
+mod guard;
+mod history;
+mod pages;
+mod payload;
+mod render;
+mod request;
+mod scan;
+mod topology;
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+
+use crate::client::{Client, ClientConfig, ClientError, OffsetReset};
+use crate::cluster::Home;
+use crate::registry::RegistryClient;
+use guard::Guard;
+use history::History;
+pub use scan::jq::{JQ_WORKER_NAME, run_jq_worker};
+
+/// The environment variable that sets the access token.
+pub const TOKEN_VARIABLE: &str = "KLOG_CONSOLE_TOKEN";
+/// The minimum timeout of scans and changes, which wait for a leader election instead of failing.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// What the console connects to, and what it allows.
+pub struct ConsoleConfig {
+    /// The client config. Its timeouts bound how long a page waits for the brokers.
+    pub client: ClientConfig,
+    /// The schema registry.
+    pub registry: Option<RegistryClient>,
+    /// The local cluster that the brokers belong to.
+    pub local: Option<Home>,
+    /// Rejects all changes.
+    pub read_only: bool,
+    /// The access token, which must be URL-safe. If it is `None` and a token is required, one is generated.
+    pub token: Option<String>,
+    /// The klog binary, which runs jq workers and node actions.
+    pub program: PathBuf,
+    /// The quoted flags that select these brokers in a displayed command.
+    pub broker_flags: String,
+    /// The quoted flags that select the registry in a displayed command.
+    pub registry_flags: String,
+}
+
+/// A console that is bound to its address.
+pub struct ConsoleServer {
+    listener: TcpListener,
+    address: SocketAddr,
+    console: Arc<Console>,
+}
+
+impl ConsoleServer {
+    /// Prepares the console. It connects to the brokers only when a page needs them.
+    pub fn new(listener: TcpListener, mut config: ConsoleConfig) -> io::Result<ConsoleServer> {
+        // Whatever a profile sets, browsing must not create topics or act as a group.
+        config.client.allow_auto_create = false;
+        let consumer = &mut config.client.consumer;
+        (consumer.group_id, consumer.auto_commit, consumer.offset_reset) = (None, false, OffsetReset::Earliest);
+        (consumer.partition_bytes_max, consumer.fetch_bytes_max, consumer.queued_bytes_max) = (512 << 10, 2 << 20, 4 << 20);
+        crate::os::keep_heaps_small();
+
+        let address = listener.local_addr()?;
+        let console = Console {
+            guard: Guard::new(address, &config)?,
+            config,
+            client: OnceLock::new(),
+            history: History::default(),
+            scans: Arc::new(Semaphore::new(scan::SCANS_MAX)),
+        };
+        Ok(ConsoleServer { listener, address, console: Arc::new(console) })
+    }
+
+    /// Returns the URL to open, including the token if one is required.
+    pub fn url(&self) -> String {
+        let host = if self.address.ip().is_unspecified() { format!("localhost:{}", self.address.port()) } else { self.address.to_string() };
+        format!("http://{host}/{}", self.console.guard.token().map(|token| format!("?token={token}")).unwrap_or_default())
+    }
+
+    /// Serves requests until `stop` completes.
+    pub async fn serve(self, stop: BoxFuture<'_, ()>) {
+        let sampler = tokio::spawn(history::sample_while_viewed(Arc::clone(&self.console)));
+        crate::http::serve(self.listener, pages::router(self.console), stop).await;
+        sampler.abort();
+    }
+}
+
+/// The state that all requests share.
+struct Console {
+    config: ConsoleConfig,
+    guard: Guard,
+    client: OnceLock<Client>,
+    history: History,
+    scans: Arc<Semaphore>,
+}
+
+impl Console {
+    /// Returns the shared client, for short requests.
+    async fn client(&self) -> Result<&Client, ClientError> {
+        match self.client.get() {
+            Some(client) => Ok(client),
+            None => Client::connect(self.config.client.clone()).await.map(|client| self.client.get_or_init(|| client)),
+        }
+    }
+
+    /// Connects a client for one scan or change. Its requests cannot delay pages, and they end when it is dropped.
+    fn dedicated_client(&self) -> BoxFuture<'static, Result<Client, ClientError>> {
+        let mut config = self.config.client.clone();
+        config.request_timeout = config.request_timeout.max(OPERATION_TIMEOUT / 2);
+        config.api_timeout = config.api_timeout.max(OPERATION_TIMEOUT);
+        config.producer.delivery_timeout = OPERATION_TIMEOUT;
+        // The bootstrap broker may have stopped since the console started.
+        if let Some(client) = self.client.get() {
+            config.bootstrap_servers.extend(client.cluster().brokers.values().map(|broker| broker.address.clone()));
+        }
+        Box::pin(Client::connect(config))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

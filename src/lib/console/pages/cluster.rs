@@ -1,0 +1,115 @@
+//! The cluster overview, and fault injection into a local cluster.
+
+use std::collections::BTreeSet;
+use std::process::Stdio;
+
+use axum::response::Response;
+use serde_json::{Value, json};
+
+use crate::client::{Cluster, Topics};
+use crate::cluster::{Home, State, VARIABLE};
+use crate::console::command::CommandLine;
+use crate::console::error::{PageError, Result};
+use crate::console::request::PageRequest;
+use crate::console::topology::{self, Health};
+use crate::console::{Console, TOKEN_VARIABLE, chart, render};
+use crate::types::BrokerId;
+
+const CHART_WIDTH: u32 = 540;
+/// The subcommands of `klog cluster` that have a button, and their past tense.
+const ACTIONS: [(&str, &str); 6] =
+    [("kill", "Killed"), ("start", "Started"), ("pause", "Paused"), ("resume", "Resumed"), ("isolate", "Isolated"), ("heal", "Healed")];
+
+pub async fn show(request: &PageRequest) -> Result<Response> {
+    let console = &request.console;
+    let (cluster, unreachable) = match topology::fetch(console, Topics::All).await {
+        Ok(cluster) => (cluster, None),
+        // The buttons that start the nodes must stay available.
+        Err(error) if console.config.local.is_some() => (Cluster::default(), Some(error.to_string())),
+        Err(error) => return Err(error.into()),
+    };
+    let records = console.history.samples().records.points();
+    let bytes = console.history.samples().bytes.points();
+    let latest = |points: &[(f64, f64)]| points.last().map(|(_, value)| *value).filter(|_| unreachable.is_none());
+    let context = json!({
+        "command": request.command("top"),
+        "id": cluster.id,
+        "unreachable": unreachable,
+        "controller": cluster.controller.map(BrokerId::get),
+        "live_count": cluster.brokers.len(),
+        "topics_count": cluster.topics.values().filter(|topic| !topic.internal).count(),
+        "health": Health::of(cluster.topics.values()),
+        "nodes": nodes(console, &cluster),
+        "records": { "latest": latest(&records), "svg": chart::area(&records, CHART_WIDTH, render::compact)? },
+        "bytes": { "latest": latest(&bytes), "svg": chart::area(&bytes, CHART_WIDTH, render::size)? },
+    });
+    render::page(request, "cluster", context)
+}
+
+/// Describes every node that is live, holds a replica or belongs to the local cluster.
+pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
+    let local = topology::local_state(console);
+    let partitions = || cluster.topics.values().flat_map(|topic| &topic.partitions);
+    let mut ids: BTreeSet<BrokerId> =
+        partitions().flat_map(|partition| &partition.replicas).chain(cluster.brokers.keys()).copied().collect();
+    ids.extend(local.iter().flat_map(|state| state.ids()));
+    let isolated = local.as_ref().map(|state| state.apart()).unwrap_or_default();
+    let describe = |id: BrokerId| {
+        let (broker, node) = (cluster.brokers.get(&id), local.as_ref().and_then(|state| state.node(id).ok()));
+        let process = node.map(|node| node.state());
+        let state = match process {
+            Some(state) if state != State::Running => state.to_string(),
+            _ if isolated.contains(&id) => "isolated".to_owned(),
+            _ if broker.is_some() => "running".to_owned(),
+            _ => "offline".to_owned(),
+        };
+        let has_fault = local.as_ref().is_some_and(|state| {
+            let has_partial_cut = isolated.is_empty() && state.cuts.iter().any(|(one, other)| [*one, *other].contains(&id.get()));
+            isolated.contains(&id) || has_partial_cut || state.hidden.contains(&id.get()) || state.delays.contains_key(&id.get())
+        });
+        let actions = process.filter(|_| !console.config.read_only).map(|state| {
+            [
+                (if state.lives() { "kill" } else { "start" }, true),
+                (if state == State::Paused { "resume" } else { "pause" }, state.lives()),
+                (if has_fault { "heal" } else { "isolate" }, has_fault || state.lives()),
+            ]
+        });
+        json!({
+            "id": id.get(),
+            "state": state,
+            "address": broker.map(|broker| broker.address.clone()).or(node.map(|node| node.address())),
+            "rack": broker.and_then(|broker| broker.rack.as_ref()),
+            "leaders": partitions().filter(|partition| partition.leader == Some(id)).count(),
+            "in_sync": partitions().filter(|partition| partition.in_sync.contains(&id)).count(),
+            "replicas": partitions().filter(|partition| partition.replicas.contains(&id)).count(),
+            "size": console.history.samples().broker_sizes.get(&id),
+            "actions": actions,
+        })
+    };
+    ids.into_iter().map(describe).collect()
+}
+
+/// Runs `klog cluster ACTION NODE`. As a process it completes even if the tab closes, and started nodes are not the console's children.
+pub async fn act(request: &PageRequest) -> Result<Response> {
+    let config = &request.console.config;
+    let home = config.local.as_ref().ok_or_else(|| PageError::invalid("only the nodes of a local cluster can be controlled"))?;
+    let known = ACTIONS.into_iter().find(|(action, _)| *action == request.text("action"));
+    let (action, past) = known.ok_or_else(|| PageError::not_found("unknown node action"))?;
+    let node = request.required_number::<i32>("node")?.to_string();
+
+    let mut process = tokio::process::Command::new(&config.program);
+    process.arg0("klog").args(["cluster", action, &node, "--json"]).env(VARIABLE, home.folder()).env_remove(TOKEN_VARIABLE);
+    let output = process.stdin(Stdio::null()).output().await.map_err(PageError::internal)?;
+    if !output.status.success() {
+        let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        return Err(PageError::conflict(format!(
+            "cannot {action} node {node}: {}",
+            report["error"]["message"].as_str().unwrap_or(&stderr)
+        )));
+    }
+    let has_name = Home::named(&home.name()).is_ok_and(|named| named.folder() == home.folder());
+    let name = if has_name { home.name() } else { home.folder().display().to_string() };
+    let command = CommandLine::new("cluster", String::new()).arg(action).arg(&node).flag("--name", &name);
+    Ok(render::json(&json!({ "message": format!("{past} node {node}\n{command}") })))
+}

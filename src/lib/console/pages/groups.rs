@@ -1,0 +1,148 @@
+//! Consumer groups and share groups: members, lag and offset resets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::response::Response;
+use serde_json::{Value, json};
+
+use crate::client::GroupMember;
+use crate::console::error::{PageError, Result, Warnings};
+use crate::console::history::Series;
+use crate::console::request::{PageRequest, encode};
+use crate::console::{chart, render, topology};
+use crate::toolkit::Reporter;
+use crate::toolkit::format::time::now_ms;
+use crate::toolkit::groups::{self, GroupState};
+use crate::toolkit::lag::LagSnapshot;
+use crate::toolkit::reset::{ResetPlan, ResetTarget};
+use crate::types::{Offset, TopicPartition};
+
+const CHART_WIDTH: u32 = 1120;
+
+/// A previewed change: the partition, its current offset and its new offset.
+type PlannedOffset = (String, Option<i64>, i64);
+
+pub async fn list(request: &PageRequest) -> Result<Response> {
+    let (client, warnings) = (request.console.client().await?, Warnings::default());
+    let admin = topology::best_effort(client);
+    let (listings, failed) = admin.list_groups().await?;
+    for (broker, error) in failed {
+        warnings.warn(&format!("The groups of node {broker} are missing: {error}"));
+    }
+    let names: Vec<_> = listings.into_iter().map(|listing| listing.group).filter(|name| request.filter_matches(name)).collect();
+    let (names, pager) = request.paginate(&names)?;
+    let described = groups::describe(&admin, names).await;
+    let states: Vec<_> = described.iter().filter_map(|(_, state)| state.as_ref().ok()).collect();
+    let lags = groups::fetch_lags(client, &states, &warnings).await?;
+    let rows = Vec::from_iter(described.iter().map(|(name, state)| match state {
+        Ok(state) => summary(state, &lags),
+        Err(error) => json!({ "name": name, "error": error.to_string() }),
+    }));
+    let context = json!({ "command": request.command("group list"), "groups": rows, "pager": pager, "warnings": warnings.take() });
+    render::page(request, "groups", context)
+}
+
+pub async fn show(request: &PageRequest) -> Result<Response> {
+    let (state, warnings) = (find(request).await?, Warnings::default());
+    let lags = groups::fetch_lags(request.console.client().await?, &[&state], &warnings).await?;
+    let rows = state.rows(&lags);
+    let (shown, pager) = request.paginate(&rows)?;
+    let partitions = shown.iter().map(|row| {
+        json!({
+            "topic": row.tp.topic.as_str(),
+            "index": row.tp.partition.get(),
+            "committed": row.committed.map(|committed| committed.offset.get()),
+            "end": row.end.map(Offset::get),
+            "lag": row.lag,
+            "members": Vec::from_iter(row.members.iter().map(|member| &member.client_id)),
+        })
+    });
+    let points = request.console.history.samples().lag.get(&state.info.group).map(Series::points).unwrap_or_default();
+    let context = json!({
+        "command": request.command("group describe").arg(&state.info.group),
+        "group": summary(&state, &lags),
+        "members": Vec::from_iter(state.info.members.iter().map(member)),
+        "partitions": Vec::from_iter(partitions),
+        "lag_max": rows.iter().filter_map(|row| row.lag).max(),
+        "svg": chart::area(&points, CHART_WIDTH, render::compact)?,
+        "pager": pager,
+        "warnings": warnings.take(),
+    });
+    render::page(request, "group", context)
+}
+
+async fn find(request: &PageRequest) -> Result<GroupState> {
+    let name = request.text("name");
+    let state = Box::pin(GroupState::fetch(&request.console.client().await?.admin(), name)).await?;
+    if state.exists() { Ok(state) } else { Err(PageError::not_found(format!("group '{name}' does not exist"))) }
+}
+
+fn summary(state: &GroupState, lags: &LagSnapshot) -> Value {
+    json!({
+        "name": state.info.group,
+        "kind": state.info.kind.as_str(),
+        "state": state.info.state,
+        "assignor": state.info.protocol,
+        "coordinator": state.info.coordinator.get(),
+        "members": state.info.members_count(),
+        "topics": BTreeSet::from_iter(state.partitions().iter().map(|tp| tp.topic.as_str())),
+        "lag": state.total_lag(lags),
+    })
+}
+
+fn member(member: &GroupMember) -> Value {
+    let mut assigned = BTreeMap::<&str, BTreeSet<i32>>::new();
+    for tp in &member.assigned {
+        assigned.entry(tp.topic.as_str()).or_default().insert(tp.partition.get());
+    }
+    json!({ "id": member.id, "instance": member.instance_id, "client": member.client_id, "host": member.host, "assigned": assigned })
+}
+
+pub async fn preview_reset(request: &PageRequest) -> Result<Response> {
+    let (state, warnings) = (find(request).await?, Warnings::default());
+    let to = if request.has("to") { request.text("to").trim() } else { "earliest" };
+    let scope = [request.text("topic"), request.text("partition")].join(":");
+    let command = request.command("group reset").arg(&state.info.group).flag("--to", to).flag("-t", scope.trim_end_matches(':'));
+    let mut context = json!({ "command": command, "group": summary(&state, &LagSnapshot::default()), "to": to });
+    if request.has("to") {
+        match plan_reset(request, to, &warnings).await {
+            Ok(planned) => (context["plan_json"], context["plan"]) = (json!(json!(planned).to_string()), json!(planned)),
+            Err(error) => context["error"] = json!(error.message),
+        }
+    }
+    context["warnings"] = json!(warnings.take());
+    render::page(request, "group_reset", context)
+}
+
+async fn plan_reset(request: &PageRequest, to: &str, warnings: &Warnings) -> Result<Vec<PlannedOffset>> {
+    let topics = match (request.text("topic"), request.number("partition")?) {
+        ("", None) => Vec::new(),
+        ("", Some(_)) => return Err(PageError::invalid("select a topic to reset a single partition")),
+        (topic, partition) => vec![(topic.to_owned(), partition.map(|partition| BTreeSet::from([partition])))],
+    };
+    let (target, client) = (ResetTarget::parse(to, now_ms())?, request.console.dedicated_client().await?);
+    Ok(planned_offsets(&Box::pin(ResetPlan::new(&client, request.text("name"), &target, &topics, warnings)).await?))
+}
+
+fn planned_offsets(plan: &ResetPlan) -> Vec<PlannedOffset> {
+    plan.offsets.iter().map(|(tp, offset)| (tp.to_string(), plan.previous(tp).map(Offset::get), offset.get())).collect()
+}
+
+/// Applies exactly the offsets that the preview showed, if the group's offsets are still the same.
+pub async fn reset(request: &PageRequest) -> Result<Response> {
+    let malformed = || PageError::invalid("the reset plan is malformed: preview it again");
+    let previewed: Vec<PlannedOffset> = serde_json::from_str(request.text("plan")).map_err(|_| malformed())?;
+    let offsets = previewed.iter().map(|(tp, _, offset)| TopicPartition::parse(tp).zip(Offset::new(*offset))).collect::<Option<_>>();
+    let target = ResetTarget::File { name: "the preview".to_owned(), offsets: offsets.ok_or_else(malformed)? };
+    let (name, client, warnings) = (request.text("name"), request.console.dedicated_client().await?, Warnings::default());
+    let plan = Box::pin(ResetPlan::new(&client, name, &target, &[], &warnings)).await?;
+    if planned_offsets(&plan) != previewed {
+        return Err(PageError::conflict("the offsets have changed since the preview: preview the reset again"));
+    }
+    let results = Box::pin(plan.apply(&client.admin(), &warnings)).await?;
+    let errors: Vec<_> = results.iter().filter_map(|(_, result)| result.as_ref().err()).collect();
+    if let Some(error) = errors.first() {
+        return Err(PageError::conflict(format!("{} of {} partitions were not reset: {error}", errors.len(), results.len())));
+    }
+    render::done([vec!["Reset the offsets".to_owned()], warnings.take()].concat().join("\n"), format!("/groups/show?name={}", encode(name)))
+}

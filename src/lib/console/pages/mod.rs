@@ -1,0 +1,104 @@
+//! The routes. A GET never changes anything, which is how the guard enforces read-only mode.
+
+mod cluster;
+mod configs;
+mod groups;
+mod produce;
+mod record;
+mod records;
+mod replicas;
+mod schemas;
+mod topics;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodFilter, get, on};
+use futures_util::future::BoxFuture;
+
+use super::error::{PageError, Result};
+use super::request::PageRequest;
+use super::{Console, guard, render};
+
+/// Fits a record of 2 MiB in hex.
+const FORM_BYTES_MAX: usize = 8 << 20;
+
+type Handler = for<'a> fn(&'a PageRequest) -> BoxFuture<'a, Result<Response>>;
+
+macro_rules! routes {
+    ($($method:ident $path:literal => $handler:path,)*) => { &[$((MethodFilter::$method, $path, |request| Box::pin($handler(request)))),*] };
+}
+
+/// Groups and subjects are named in the query, because a name such as `..` cannot be a path segment.
+const ROUTES: &[(MethodFilter, &str, Handler)] = routes! {
+    GET "/" => cluster::show,
+    POST "/nodes/{node}/{action}" => cluster::act,
+    GET "/topics" => topics::list,
+    GET "/create-topic" => topics::create_form,
+    POST "/create-topic" => topics::create,
+    GET "/topics/{topic}" => replicas::show,
+    GET "/topics/{topic}/manage" => topics::manage,
+    POST "/topics/{topic}/grow" => topics::grow,
+    POST "/topics/{topic}/delete" => topics::delete,
+    GET "/topics/{topic}/configs" => configs::list,
+    GET "/topics/{topic}/configs/{config}" => configs::form,
+    POST "/topics/{topic}/configs/{config}" => configs::alter,
+    GET "/topics/{topic}/records" => records::show,
+    GET "/topics/{topic}/scan" => records::scan,
+    GET "/topics/{topic}/export" => records::export,
+    GET "/topics/{topic}/records/{partition}/{offset}" => record::show,
+    GET "/topics/{topic}/records/{partition}/{offset}/{part}" => record::download,
+    GET "/topics/{topic}/produce" => produce::form,
+    POST "/produce" => produce::send,
+    GET "/groups" => groups::list,
+    GET "/groups/show" => groups::show,
+    GET "/groups/reset" => groups::preview_reset,
+    POST "/groups/reset" => groups::reset,
+    GET "/schemas" => schemas::list,
+    GET "/schemas/show" => schemas::show,
+};
+
+const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
+const STATIC_FILES: &[(&str, &str, &str)] = &[
+    ("/healthz", "text/plain", "ok\n"),
+    ("/assets/console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")),
+    ("/assets/icons.svg", "image/svg+xml", include_str!("../assets/icons.svg")),
+    ("/assets/theme.js", JAVASCRIPT, include_str!("../assets/theme.js")),
+    ("/assets/console.js", JAVASCRIPT, include_str!("../assets/console.js")),
+    ("/assets/dom.js", JAVASCRIPT, include_str!("../assets/dom.js")),
+    ("/assets/forms.js", JAVASCRIPT, include_str!("../assets/forms.js")),
+    ("/assets/live.js", JAVASCRIPT, include_str!("../assets/live.js")),
+    ("/assets/records.js", JAVASCRIPT, include_str!("../assets/records.js")),
+];
+
+pub fn router(console: Arc<Console>) -> Router {
+    let adapt = |handler: Handler| move |State(console): State<Arc<Console>>, request: Request| dispatch(console, request, handler);
+    let mut router = Router::new().fallback(adapt(|_| Box::pin(async { Err(PageError::not_found("this page does not exist")) })));
+    for &(method, path, handler) in ROUTES {
+        router = router.route(path, on(method, adapt(handler)));
+    }
+    for &(path, content_type, text) in STATIC_FILES {
+        router = router.route(path, get(move || async move { ([(header::CONTENT_TYPE, content_type)], text).into_response() }));
+    }
+    let guard = axum::middleware::from_fn_with_state(Arc::clone(&console), guard::middleware);
+    router.layer(DefaultBodyLimit::max(FORM_BYTES_MAX)).layer(guard).with_state(console)
+}
+
+async fn dispatch(console: Arc<Console>, http: Request, handler: Handler) -> Response {
+    let (mut request, headers) = (PageRequest::new(console, &http), http.headers().clone());
+    let response = match request.read_params(http).await {
+        Ok(()) => handler(&request).await,
+        Err(error) => Err(error),
+    };
+    request.console.history.mark_viewed();
+    response.unwrap_or_else(|error| render::error(&request, &headers, &error))
+}
+
+/// Runs code that calls the schema registry, whose client blocks.
+async fn blocking<T: Send + 'static>(request: &PageRequest, work: impl FnOnce(&PageRequest) -> Result<T> + Send + 'static) -> Result<T> {
+    let request = request.clone();
+    tokio::task::spawn_blocking(move || work(&request)).await.map_err(PageError::internal)?
+}

@@ -1,0 +1,165 @@
+//! Produces a new record, or an edited copy of a stored one. Fields that are not edited keep their exact bytes.
+
+use axum::response::Response;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+
+use super::{blocking, record, topics};
+use crate::client::{Header, NewRecord, Producer};
+use crate::console::command::quote;
+use crate::console::error::{PageError, Result};
+use crate::console::payload::{as_text, hex, parse_hex};
+use crate::console::render;
+use crate::console::request::PageRequest;
+use crate::console::scan::decode::Decoder;
+use crate::registry::serdes::{RecordPart, SchemaId, Serializer};
+use crate::schema::{Scalars, SchemaType};
+use crate::toolkit::format::record::RecordView;
+use crate::types::PartitionIndex;
+
+/// The position of the message indexes in a Protobuf payload. A zero there means the schema's first message.
+const MESSAGE_INDEXES_AT: usize = 5;
+
+type Nullable = Option<Vec<u8>>;
+
+pub async fn form(request: &PageRequest) -> Result<Response> {
+    let topic = topics::find(request).await?;
+    let mut context = if request.has("offset") {
+        let record = record::fetch(request).await?;
+        blocking(request, move |request| copy_of(request, &record.view(&record.headers()))).await?
+    } else {
+        json!({ "key": editable(None), "value": editable(Some(b"")), "headers": [] })
+    };
+    context["command"] = json!(request.command("produce").arg(&topic.name));
+    context["has_registry"] = json!(request.console.config.registry.is_some());
+    render::page(request, "produce", context)
+}
+
+/// Picks an encoding that a textarea preserves. Browsers change carriage returns, so text with one is edited as hex.
+fn editable(bytes: Option<&[u8]>) -> Value {
+    match bytes.map(|bytes| (bytes, as_text(bytes))) {
+        None => json!({ "encoding": "null", "text": "" }),
+        Some((_, Some(text))) if !text.contains('\r') => json!({ "encoding": "text", "text": text }),
+        Some((bytes, _)) => json!({ "encoding": "hex", "text": hex(bytes) }),
+    }
+}
+
+fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
+    if stored.headers.len() > record::HEADERS_MAX {
+        return Err(PageError::invalid("the record has too many headers to edit: use 'klog consume -J' and 'klog produce -J'"));
+    }
+    let mut decoder = Decoder::new(&request.console, stored.topic, request.has("raw"));
+    let (shown, _) = decoder.decode(stored);
+    let texts = [shown.key, shown.value].map(|bytes| String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned());
+    let field = |index: usize, bytes: Option<&[u8]>| {
+        let (Some(bytes), Some(decoded)) = (bytes, decoder.decoded[index]) else { return editable(bytes) };
+        let text = if decoded.is_json { texts[index].clone() } else { json!(texts[index]).to_string() };
+        // The user must name the schema if its id alone could select another message type.
+        let schema = match decoded.schema {
+            Some((kind, SchemaId::Id(id))) if kind != SchemaType::Protobuf || bytes.get(MESSAGE_INDEXES_AT) == Some(&0) => {
+                format!("id:{id}")
+            }
+            _ => String::new(),
+        };
+        let original = STANDARD.encode(bytes);
+        json!({ "encoding": "schema", "text": text, "schema": schema, "original": original, "digest": digest(&schema, &text) })
+    };
+    let headers: Vec<_> = stored.headers.iter().map(|header| [Some(header.name), header.value].map(editable)).collect();
+    Ok(json!({ "key": field(0, stored.key), "value": field(1, stored.value), "headers": headers }))
+}
+
+/// Detects whether a decoded field was edited. Encoding it again could reorder maps or drop unknown fields.
+fn digest(schema: &str, text: &str) -> String {
+    STANDARD.encode(<sha2::Sha256 as sha2::Digest>::digest(format!("{schema}\n{text}")))
+}
+
+pub async fn send(request: &PageRequest) -> Result<Response> {
+    let (topic, partition) = (request.topic()?, request.number("partition")?.and_then(PartitionIndex::new));
+    let draft = blocking(request, Draft::parse).await?;
+    if request.has("preview") {
+        let command = request.command("produce").arg(&topic).flag("-p", request.text("partition")).switch("-J", true);
+        return render::preview(format!("printf '%s\\n' {} | {command}", quote(&draft.envelope().to_string())));
+    }
+    let headers: Vec<_> = draft.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+    let record = NewRecord { key: draft.key.as_deref(), value: draft.value.as_deref(), headers: &headers, timestamp: None, partition };
+    let producer = Producer::new(&request.console.dedicated_client().await?, |_| {});
+    let (partition, stored) = producer.topic(&topic).await?.send(&record).await?;
+    let offset = stored.base_offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default();
+    render::done(format!("Produced to partition {partition}{offset}"), format!("/topics/{topic}/records"))
+}
+
+/// The record that the form describes.
+#[derive(Default)]
+struct Draft {
+    key: Nullable,
+    value: Nullable,
+    headers: Vec<(Vec<u8>, Nullable)>,
+}
+
+impl Draft {
+    fn parse(request: &PageRequest) -> Result<Draft> {
+        let column = |name: &str, label| -> Result<Vec<Nullable>> {
+            request
+                .all(&format!("{name}_encoding"))
+                .zip(request.all(name))
+                .map(|(encoding, text)| bytes_of(label, encoding, text))
+                .collect()
+        };
+        let (names, values) = (column("header_name", "header name")?, column("header_value", "header value")?);
+        if names.len() != values.len() || names.contains(&None) {
+            return Err(PageError::invalid("each header needs a name and a value"));
+        }
+        let mut draft = Draft { headers: names.into_iter().flatten().zip(values).collect(), ..Draft::default() };
+        draft.key = draft.parse_part(request, RecordPart::Key)?;
+        draft.value = draft.parse_part(request, RecordPart::Value)?;
+        Ok(draft)
+    }
+
+    fn parse_part(&mut self, request: &PageRequest, part: RecordPart) -> Result<Nullable> {
+        let param = |suffix: &str| request.text(&format!("{part}{suffix}"));
+        let (text, schema) = (param(""), param("_schema"));
+        if param("_encoding") != "schema" {
+            return bytes_of(&part.to_string(), param("_encoding"), text);
+        }
+        if param("_digest") == digest(schema, text) {
+            return STANDARD.decode(param("_original")).map(Some).map_err(PageError::invalid);
+        }
+        if schema.is_empty() {
+            return Err(PageError::invalid(format!("name the {part} schema: SUBJECT[:VERSION] or id:N, then #MESSAGE for Protobuf")));
+        }
+        let registry = request.console.config.registry.as_ref().ok_or_else(|| PageError::invalid("no schema registry is configured"))?;
+        let mut bytes = Vec::new();
+        Serializer::registered(registry, schema)
+            .and_then(|serializer| serializer.encode(text.as_bytes(), Scalars::Typed, &mut bytes))
+            .map_err(|error| PageError::invalid(format!("cannot encode the {part}: {error}")))?;
+        // The schema id is now in the payload, and consumers would prefer one in a header.
+        self.headers.retain(|(name, _)| name != part.header().as_bytes());
+        Ok(Some(bytes))
+    }
+
+    /// Returns the input line of `klog produce -J`.
+    fn envelope(&self) -> Value {
+        let field = |name: &str, bytes: Option<&[u8]>| match bytes.map(|bytes| as_text(bytes).ok_or(bytes)).transpose() {
+            Ok(text) => (name.to_owned(), json!(text)),
+            Err(binary) => (format!("{name}_b64"), json!(STANDARD.encode(binary))),
+        };
+        let mut envelope = Value::from_iter([field("key", self.key.as_deref()), field("value", self.value.as_deref())]);
+        if !self.headers.is_empty() {
+            let headers = self.headers.iter().map(|(name, value)| [field("name", Some(name)), field("value", value.as_deref())]);
+            envelope["headers"] = headers.map(Value::from_iter).collect();
+        }
+        envelope
+    }
+}
+
+fn bytes_of(label: &str, encoding: &str, text: &str) -> Result<Nullable> {
+    match encoding {
+        "null" => Ok(None),
+        "text" => Ok(Some(text.into())),
+        "hex" => {
+            parse_hex(text).map(Some).ok_or_else(|| PageError::invalid(format!("invalid {label}: expected hex bytes such as 00 ff 1a")))
+        }
+        _ => Err(PageError::invalid(format!("unknown encoding '{encoding}' for the {label}: use text, hex or null"))),
+    }
+}

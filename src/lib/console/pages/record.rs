@@ -1,0 +1,68 @@
+//! One record in full.
+
+use axum::response::Response;
+use serde_json::json;
+
+use super::blocking;
+use crate::console::error::{PageError, Result};
+use crate::console::request::PageRequest;
+use crate::console::scan::decode::{Decoder, OwnedRecord};
+use crate::console::{payload, render, scan};
+use crate::types::{Offset, PartitionIndex, TopicPartition};
+
+/// The most headers that a page shows or edits.
+pub const HEADERS_MAX: usize = 1000;
+
+/// Reads the record that the URL names.
+pub async fn fetch(request: &PageRequest) -> Result<OwnedRecord> {
+    let position = PartitionIndex::new(request.required_number("partition")?).zip(Offset::new(request.required_number("offset")?));
+    let (partition, offset) = position.ok_or_else(|| PageError::invalid("the partition or offset is out of range"))?;
+    Box::pin(scan::read_one(&request.console, &TopicPartition { topic: request.topic()?, partition }, offset)).await
+}
+
+pub async fn show(request: &PageRequest) -> Result<Response> {
+    let record = fetch(request).await?;
+    blocking(request, move |request| {
+        let headers = record.headers();
+        let stored = record.view(&headers);
+        let mut decoder = Decoder::new(&request.console, stored.topic, request.has("raw"));
+        let (shown, _) = decoder.decode(&stored);
+        let mut parts = [shown.key, shown.value].map(payload::detail);
+        for ((part, bytes), decoded) in parts.iter_mut().zip([stored.key, stored.value]).zip(decoder.decoded) {
+            part["size"] = json!(bytes.map(<[u8]>::len));
+            part["schema"] = json!(decoded.and_then(|decoded| decoded.schema).map(|(kind, id)| format!("{kind}, {id}")));
+        }
+        let command = request.registry_command("consume").arg(stored.topic).flag("-p", &stored.partition.to_string());
+        let command = command.flag("-o", &stored.offset.to_string()).flag("-c", "1");
+        let listed = headers.iter().take(HEADERS_MAX).map(|header| [Some(header.name), header.value].map(payload::inline));
+        let context = json!({
+            "command": scan::query::with_output_flags(request, command),
+            "parts": [("key", &parts[0]), ("value", &parts[1])],
+            "headers": Vec::from_iter(listed),
+            "headers_count": headers.len(),
+            "time": utc_time(stored.timestamp),
+            "timestamp_type": stored.batch.timestamp_type(),
+            "epoch": stored.batch.leader_epoch,
+            "compression": stored.batch.compression,
+            "decode_error": decoder.error.map(|error| error.to_string()),
+        });
+        render::page(request, "record", context)
+    })
+    .await
+}
+
+/// Downloads the stored bytes of the key or the value.
+pub async fn download(request: &PageRequest) -> Result<Response> {
+    let record = fetch(request).await?;
+    let (view, part) = (record.view(&[]), request.text("part"));
+    let bytes = [("key", view.key), ("value", view.value)].into_iter().find_map(|(name, bytes)| bytes.filter(|_| name == part));
+    let bytes = bytes.ok_or_else(|| PageError::not_found(format!("the record has no {part}")))?;
+    Ok(render::download(&format!("{}-{}-{}.{part}", view.topic, view.partition, view.offset), bytes.to_vec().into()))
+}
+
+pub fn utc_time(ms: i64) -> String {
+    match jiff::Timestamp::from_millisecond(ms) {
+        Ok(time) if ms >= 0 => time.strftime("%F %T%.3f").to_string(),
+        _ => ms.to_string(),
+    }
+}

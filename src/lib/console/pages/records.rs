@@ -1,0 +1,172 @@
+//! The record list: its page, the stream that fills it, and exports.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
+
+use super::topics;
+use crate::console::error::{PageError, Result};
+use crate::console::payload::Preview;
+use crate::console::render;
+use crate::console::request::PageRequest;
+use crate::console::scan::merge::NewestFirst;
+use crate::console::scan::query::{RecordQuery, SELECTION, format_cursor, parse_cursor};
+use crate::console::scan::{self, Output, Ranges, Scanner};
+use crate::toolkit::format::csv_output::CsvWriter;
+use crate::toolkit::format::jsonl;
+use crate::toolkit::format::record::RecordView;
+use crate::types::Offset;
+
+const PAGE_LEN: usize = 50;
+/// A search stops at the first complete round of windows after this time, and offers to continue.
+const SEARCH_TIME: Duration = Duration::from_secs(30);
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(120);
+const TAIL_TIME_MAX: Duration = Duration::from_secs(8 * 3600);
+const EXPORT_TIME_MAX: Duration = Duration::from_secs(600);
+const QUICK_ROUND: Duration = Duration::from_millis(500);
+const TAIL_INTERVAL: Duration = Duration::from_millis(400);
+const EXPORT_CHUNK_BYTES: usize = 64 << 10;
+
+pub async fn show(request: &PageRequest) -> Result<Response> {
+    let topic = topics::find(request).await?;
+    let context = json!({
+        // The stream reports an invalid query, so that the form stays on the page.
+        "command": RecordQuery::parse(request).ok().map(|query| query.command(request, PAGE_LEN)),
+        "partitions": topic.partitions.len(),
+        "selection": request.query(SELECTION),
+    });
+    render::page(request, "records", context)
+}
+
+/// Streams JSON lines with rendered rows and progress. `assets/records.js` documents the fields.
+pub async fn scan(request: &PageRequest) -> Result<Response> {
+    let (query, owned) = (RecordQuery::parse(request)?, request.clone());
+    let limit = if request.has("tail") { TAIL_TIME_MAX } else { SEARCH_TIME_MAX };
+    let stream = move |output: &Output| stream_rows(&owned, &query, output).or_else(|error| send(output, &error.json()));
+    Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], scan::spawn(&request.console, limit, stream).await?).into_response())
+}
+
+fn send(output: &Output, event: &Value) -> Result<()> {
+    output.send(format!("{event}\n").into_bytes())
+}
+
+/// Sends one page. A live tail then keeps sending the newest page of the records that were appended since.
+fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> Result<()> {
+    let mut cursor = parse_cursor(request.text("before"))?;
+    let mut scanner = Scanner::new(&request.console, query, output)?;
+    let mut shown_ends = BTreeMap::new();
+    loop {
+        let (ranges, unavailable) = output.wait(Box::pin(query.ranges(&scanner.client)))??;
+        let unavailable = unavailable.map(|error| format!("The records of unavailable partitions are missing: {error}"));
+        let unread = ranges.iter().map(|(tp, range)| {
+            let (index, end) = (tp.partition.get(), range.end.get());
+            let start = range.start.get().max(shown_ends.insert(index, end).unwrap_or(0));
+            (index, start..end.min(cursor.get(&index).copied().unwrap_or(end)))
+        });
+        let mut merge = NewestFirst::new(unread.collect(), PAGE_LEN);
+        let (started, total, mut wanted) = (Instant::now(), merge.unread_count(), PAGE_LEN);
+        loop {
+            let rows: Vec<Value> = std::iter::from_fn(|| merge.pop()).take(wanted).map(Row::json).collect();
+            wanted -= rows.len();
+            cursor.extend(merge.cursor());
+            let done = wanted == 0 || merge.is_finished() || started.elapsed() > SEARCH_TIME;
+            let event = json!({
+                "rows": render::fragment("record_rows", &json!({ "topic": query.topic.as_str(), "raw": query.raw, "rows": rows }))?,
+                "scanned": total - merge.unread_count(),
+                "total": total,
+                "cursor": (!merge.is_finished()).then(|| format_cursor(&cursor)),
+                "warnings": Vec::from_iter(scanner.warnings().chain(unavailable.clone())),
+                "done": done,
+                "full": wanted == 0,
+            });
+            send(output, &event)?;
+            if done {
+                break;
+            }
+            read_windows(&mut scanner, &mut merge, &ranges)?;
+        }
+        if !request.has("tail") {
+            return Ok(());
+        }
+        cursor.clear();
+        output.wait(tokio::time::sleep(TAIL_INTERVAL))?;
+    }
+}
+
+fn read_windows(scanner: &mut Scanner<'_>, merge: &mut NewestFirst<Row>, ranges: &Ranges) -> Result<()> {
+    let (started, windows) = (Instant::now(), merge.windows());
+    let offsets = |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
+    let ranges = ranges.keys().filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?))).collect();
+    let first_timestamps = scanner.read(&ranges, &mut |view, _, results| {
+        merge.push(view.partition, view.offset, view.timestamp, Row::of(view, results));
+        Ok(())
+    })?;
+    merge.complete(&windows, &first_timestamps, started.elapsed() < QUICK_ROUND);
+    Ok(())
+}
+
+struct Row {
+    partition: i32,
+    offset: i64,
+    timestamp: i64,
+    key: Preview,
+    value: Preview,
+    is_projected: bool,
+}
+
+impl Row {
+    fn of(view: &RecordView<'_>, jq_results: Option<&str>) -> Row {
+        let RecordView { partition, offset, timestamp, .. } = *view;
+        let value = Preview::of(jq_results.map(str::as_bytes).or(view.value));
+        Row { partition, offset, timestamp, key: Preview::of(view.key), value, is_projected: jq_results.is_some() }
+    }
+
+    fn json(self) -> Value {
+        json!({
+            "partition": self.partition,
+            "offset": self.offset,
+            "time": super::record::utc_time(self.timestamp),
+            "key": self.key.json(),
+            "value": self.value.json(),
+            "is_projected": self.is_projected,
+        })
+    }
+}
+
+/// Downloads all matches in offset order. A failure aborts the download, so that a partial file cannot pass for a complete one.
+pub async fn export(request: &PageRequest) -> Result<Response> {
+    let (query, console) = (RecordQuery::parse(request)?, request.console.clone());
+    let mut csv = match request.text("format") {
+        "jsonl" => None,
+        "csv" => Some(CsvWriter::new(true)),
+        other => return Err(PageError::invalid(format!("unknown export format '{other}': use jsonl or csv"))),
+    };
+    let file_name = format!("{}.{}", query.topic, request.text("format"));
+    let write = move |output: &Output| {
+        let mut scanner = Scanner::new(&console, &query, output)?;
+        let ranges = match output.wait(Box::pin(query.ranges(&scanner.client)))?? {
+            (ranges, None) => ranges,
+            (_, Some(unavailable)) => return Err(unavailable.into()),
+        };
+        // Without a byte order mark, Excel does not read CSV as UTF-8.
+        let mut chunk = if csv.is_some() { "\u{feff}".into() } else { Vec::new() };
+        scanner.read(&ranges, &mut |view, embed, results| {
+            match (&mut csv, results) {
+                (None, None) => jsonl::write(&mut chunk, view, embed),
+                (None, Some(lines)) => chunk.extend(lines.bytes().chain([b'\n'])),
+                (Some(csv), None) => csv.write_record(&mut chunk, view),
+                (Some(csv), Some(lines)) => {
+                    lines.lines().try_for_each(|line| csv.write_json(&mut chunk, line.as_bytes())).map_err(PageError::invalid)?;
+                }
+            }
+            if chunk.len() < EXPORT_CHUNK_BYTES { Ok(()) } else { output.send(std::mem::take(&mut chunk)) }
+        })?;
+        scanner.check_registry()?;
+        output.send(chunk)
+    };
+    Ok(render::download(&file_name, scan::spawn(&request.console, EXPORT_TIME_MAX, write).await?))
+}

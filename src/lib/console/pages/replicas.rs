@@ -1,0 +1,100 @@
+//! The live picture of a topic's partitions and replicas.
+
+use std::collections::BTreeMap;
+
+use axum::response::Response;
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+
+use super::{cluster, topics};
+use crate::client::{Client, ClientError, PartitionInfo, TopicInfo, Topics};
+use crate::console::error::Result;
+use crate::console::history::ReplicaOffsets;
+use crate::console::request::PageRequest;
+use crate::console::{render, topology};
+use crate::types::BrokerId;
+
+pub async fn show(request: &PageRequest) -> Result<Response> {
+    let (console, name) = (&request.console, request.topic()?);
+    let metadata = topology::fetch(console, Topics::Named(std::slice::from_ref(&name))).await?;
+    let Some(topic) = metadata.topics.get(&name) else {
+        // This tells a missing topic from a denied one.
+        topics::find(request).await?;
+        return Err(ClientError::UnknownTopic { topic: name }.into());
+    };
+    let (partitions, pager) = request.paginate(&topic.partitions)?;
+    let client = console.client().await?;
+    // In this order, no in-sync replica appears to end before the high watermark.
+    let watermarks = topology::watermarks(client, &[topic]).await;
+    let current = log_ends(client, topic, partitions, Vec::from_iter(metadata.brokers.keys().copied())).await;
+
+    let mut rows = Vec::new();
+    for partition in partitions {
+        let (tp, mut samples) = (topic.tp(partition), console.history.samples());
+        let (start, high_watermark) = watermarks.of(&tp).map(|(start, end)| (start.get(), end.get())).unzip();
+        let mut row = picture(partition, high_watermark, &current, samples.log_ends.entry((name.clone(), topic.id)).or_default());
+        row["start"] = json!(start);
+        row["size"] = json!(samples.partitions.get(&tp).and_then(|sample| sample.size.value()));
+        rows.push(row);
+    }
+    let context = json!({
+        "command": request.command("topic describe").arg(&name),
+        "topic": topics::summary(console, topic, &watermarks),
+        "nodes": cluster::nodes(console, &metadata),
+        "partitions": rows,
+        "pager": pager,
+    });
+    render::page(request, "topic", context)
+}
+
+async fn log_ends(client: &Client, topic: &TopicInfo, partitions: &[PartitionInfo], brokers: Vec<BrokerId>) -> ReplicaOffsets {
+    let (admin, mut requests) = (&topology::best_effort(client), Vec::new());
+    for broker in brokers {
+        let tps: Vec<_> = partitions.iter().filter(|partition| partition.replicas.contains(&broker)).map(|held| topic.tp(held)).collect();
+        if !tps.is_empty() {
+            requests.push(async move { (broker, admin.replica_log_ends(broker, &tps).await) });
+        }
+    }
+    let mut ends = BTreeMap::new();
+    for (broker, listed) in join_all(requests).await {
+        ends.extend(listed.into_iter().flatten().map(|(tp, end)| ((tp.partition, broker), end.get())));
+    }
+    ends
+}
+
+fn picture(partition: &PartitionInfo, high_watermark: Option<i64>, current: &ReplicaOffsets, last_known: &mut ReplicaOffsets) -> Value {
+    let mut keys: Vec<_> = partition.replicas.iter().map(|broker| (partition.index, *broker)).collect();
+    keys.sort();
+    last_known.extend(keys.iter().filter_map(|key| current.get_key_value(key)));
+    let newest = keys.iter().filter_map(|key| last_known.get(key).copied()).chain(high_watermark).max().unwrap_or(0);
+    // A logarithmic scale shows a lag of one record as well as one of millions.
+    let percent = |offset: i64| (96.0 - 13.0 * ((newest - offset) as f64 + 1.0).log10()).max(2.0).round();
+    let replica = |key @ (_, broker): &(_, BrokerId)| {
+        let role = if partition.leader == Some(*broker) {
+            "leader"
+        } else if partition.in_sync.contains(broker) {
+            "in sync"
+        } else if current.contains_key(key) {
+            "catching up"
+        } else {
+            "offline"
+        };
+        let end = last_known.get(key).copied();
+        json!({
+            "node": broker.get(),
+            "role": role,
+            "end": end,
+            "is_current": current.contains_key(key),
+            "behind": high_watermark.zip(end).map(|(high_watermark, end)| (high_watermark - end).max(0)),
+            "percent": end.map_or(0.0, percent),
+        })
+    };
+    json!({
+        "index": partition.index.get(),
+        "epoch": partition.epoch.map(|epoch| epoch.get()),
+        "leaderless": partition.is_leaderless(),
+        "high_watermark": high_watermark,
+        "percent": high_watermark.map(percent),
+        "replicas": Vec::from_iter(keys.iter().map(replica)),
+    })
+}

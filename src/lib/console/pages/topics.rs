@@ -1,0 +1,126 @@
+//! Lists, creates, grows and deletes topics.
+
+use axum::response::Response;
+use serde_json::{Value, json};
+
+use crate::client::{NewTopic, TopicInfo, Topics};
+use crate::console::error::{PageError, Result};
+use crate::console::request::PageRequest;
+use crate::console::topology::{self, Health};
+use crate::console::{Console, render};
+use crate::toolkit::offsets::Watermarks;
+
+pub async fn list(request: &PageRequest) -> Result<Response> {
+    let console = &request.console;
+    let cluster = topology::fetch(console, Topics::All).await?;
+    let with_internal = request.has("internal");
+    let is_listed = |topic: &&TopicInfo| (with_internal || !topic.internal) && request.filter_matches(topic.name.as_str());
+    let listed: Vec<_> = cluster.topics.values().filter(is_listed).collect();
+    let (topics, pager) = request.paginate(&listed)?;
+    let watermarks = topology::watermarks(console.client().await?, topics).await;
+    let rows: Vec<_> = topics.iter().map(|topic| summary(console, topic, &watermarks)).collect();
+    let mut command = request.command("topic list").switch("-i", with_internal);
+    if request.has("q") {
+        command = command.switch("-r", true).arg(format!("(?i).*{}.*", regex::escape(request.text("q").trim())));
+    }
+    render::page(request, "topics", json!({ "command": command, "topics": rows, "pager": pager }))
+}
+
+/// Returns a topic's totals. A total is null unless it is known for every partition.
+pub fn summary(console: &Console, topic: &TopicInfo, watermarks: &Watermarks) -> Value {
+    let samples = console.history.samples();
+    let tps = || topic.partitions.iter().map(|partition| topic.tp(partition));
+    json!({
+        "name": topic.name.as_str(),
+        "internal": topic.internal,
+        "health": Health::of([topic]),
+        "replication_factor": topic.partitions.iter().map(|partition| partition.replicas.len()).min(),
+        "records": tps().map(|tp| watermarks.of(&tp).map(|(start, end)| (end - start).get())).sum::<Option<i64>>(),
+        "size": tps().map(|tp| samples.partitions.get(&tp)?.size.value()).sum::<Option<i64>>(),
+        "rate": tps().map(|tp| samples.partitions.get(&tp)?.end.rate).sum::<Option<f64>>(),
+    })
+}
+
+/// Fetches the metadata of the topic in the URL.
+pub async fn find(request: &PageRequest) -> Result<TopicInfo> {
+    Ok(request.console.client().await?.topic_now(&request.topic()?, false).await?)
+}
+
+pub async fn create_form(request: &PageRequest) -> Result<Response> {
+    render::page(request, "topic_create", json!({ "command": request.command("topic create").arg("NAME") }))
+}
+
+pub async fn create(request: &PageRequest) -> Result<Response> {
+    let name = request.topic()?;
+    let (partitions, replicas) = (request.number("partitions")?, request.number("replicas")?);
+    let mut topic = NewTopic { name: name.to_string(), partitions, replicas, ..NewTopic::default() };
+    let mut command =
+        request.command("topic create").arg(&name).flag("-p", request.text("partitions")).flag("-r", request.text("replicas"));
+    for line in request.text("configs").lines().filter(|line| !line.trim().is_empty()) {
+        let (key, value) =
+            line.split_once('=').ok_or_else(|| PageError::invalid(format!("invalid config '{line}': expected KEY=VALUE")))?;
+        topic.configs.insert(key.trim().to_owned(), value.trim().to_owned());
+        command = command.flag("-c", &format!("{}={}", key.trim(), value.trim()));
+    }
+    if request.has("preview") {
+        return render::preview(command);
+    }
+    for (_, created) in request.console.dedicated_client().await?.admin().create_topics(&[topic], false).await? {
+        created?;
+    }
+    // The next page should find the topic. It has been created even if this wait fails.
+    let _ = request.console.client().await?.topic_made(&name, 1).await;
+    render::done(format!("Created topic {name}"), format!("/topics/{name}"))
+}
+
+pub async fn manage(request: &PageRequest) -> Result<Response> {
+    let topic = find(request).await?;
+    let context = json!({
+        "command": request.command("topic grow").arg(&topic.name).arg(topic.partitions.len() + 1),
+        "partitions": topic.partitions.len(),
+        "internal": topic.internal,
+        "id": id_text(&topic),
+    });
+    render::page(request, "topic_manage", context)
+}
+
+pub async fn grow(request: &PageRequest) -> Result<Response> {
+    let (name, count) = (request.topic()?, request.required_number("partitions")?);
+    if request.has("preview") {
+        return render::preview(request.command("topic grow").arg(&name).arg(count));
+    }
+    let client = request.console.dedicated_client().await?;
+    check_changeable(request, &client.topic_now(&name, false).await?)?;
+    client.admin().create_partitions(&name, count, &[], false).await?;
+    render::done(format!("Topic {name} now has {count} partitions"), format!("/topics/{name}"))
+}
+
+pub async fn delete(request: &PageRequest) -> Result<Response> {
+    let name = request.topic()?;
+    if request.has("preview") {
+        return render::preview(request.command("topic delete").arg(&name));
+    }
+    if request.text("confirm") != name.as_str() {
+        return Err(PageError::invalid(format!("type '{name}' to confirm the deletion")));
+    }
+    let client = request.console.dedicated_client().await?;
+    check_changeable(request, &client.topic_now(&name, false).await?)?;
+    for (_, deleted) in client.admin().delete_topics(std::slice::from_ref(&name)).await? {
+        deleted?;
+    }
+    render::done(format!("Deleted topic {name}"), "/topics".to_owned())
+}
+
+fn check_changeable(request: &PageRequest, topic: &TopicInfo) -> Result<()> {
+    if topic.internal {
+        return Err(PageError::forbidden(format!("topic '{}' is internal: the brokers manage it", topic.name)));
+    }
+    if request.text("id") != id_text(topic) {
+        return Err(PageError::conflict(format!("topic '{}' was deleted and recreated: reload the page", topic.name)));
+    }
+    Ok(())
+}
+
+fn id_text(topic: &TopicInfo) -> String {
+    topic.id.map(|id| id.to_string()).unwrap_or_default()
+}

@@ -1,0 +1,128 @@
+//! Renders the embedded templates, which escape every value, and builds responses.
+
+use std::sync::LazyLock;
+
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{Html, IntoResponse, Response};
+use minijinja::{AutoEscape, Environment};
+use serde_json::{Value, json};
+
+use super::error::{PageError, Result};
+use super::request::{PageRequest, encode};
+use crate::types::visible;
+
+/// Shown in place of a number that is not known.
+const UNKNOWN: &str = "–";
+
+macro_rules! templates {
+    ($($name:ident)*) => { &[$((stringify!($name), include_str!(concat!("templates/", stringify!($name), ".html")))),*] };
+}
+
+const TEMPLATES: &[(&str, &str)] = templates!(
+    document layout ui error rejection cluster topics topic_create topic_layout topic topic_configs topic_config topic_manage
+    records record_rows record produce groups group group_reset schemas subject
+);
+
+static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
+    let mut environment = Environment::new();
+    environment.set_auto_escape_callback(|_| AutoEscape::Html);
+    environment.set_loader(|name| Ok(TEMPLATES.iter().find(|(known, _)| *known == name).map(|(_, source)| (*source).to_owned())));
+    environment.add_filter("number", |number: Option<i64>| number.map_or(UNKNOWN.to_owned(), grouped));
+    environment.add_filter("size", |bytes: Option<f64>| bytes.map_or(UNKNOWN.to_owned(), size));
+    environment.add_filter("compact", |number: Option<f64>| number.map_or(UNKNOWN.to_owned(), compact));
+    environment.add_filter("count_of", |count: i64, noun: &str| format!("{} {noun}{}", grouped(count), if count == 1 { "" } else { "s" }));
+    environment.add_filter("visible", |text: Option<&str>| visible(text.unwrap_or_default()));
+    environment.add_filter("encode", |text: Option<&str>| encode(text.unwrap_or_default()));
+    environment
+});
+
+pub fn fragment(template: &str, context: &Value) -> Result<String> {
+    ENVIRONMENT.get_template(template).and_then(|template| template.render(context)).map_err(PageError::internal)
+}
+
+/// Renders a page. `context` is an object, to which the values of the layout are added.
+pub fn page(request: &PageRequest, template: &str, mut context: Value) -> Result<Response> {
+    let config = &request.console.config;
+    context["params"] = request.params_json();
+    context["console"] = json!({
+        "template": template,
+        "section": request.path.split('/').nth(1),
+        "local": config.local.as_ref().map(|home| home.name()),
+        "brokers": config.client.bootstrap_servers,
+        "writable": !config.read_only,
+        "refresh_ms": request.console.history.period().as_millis() as u64,
+        "version": env!("CARGO_PKG_VERSION"),
+    });
+    Ok(Html(fragment(template, &context)?).into_response())
+}
+
+pub fn error(request: &PageRequest, headers: &HeaderMap, error: &PageError) -> Response {
+    error_response(headers, error, &|| page(request, "error", error.json()))
+}
+
+/// Renders an error for a request that the guard rejected. It reveals nothing about the cluster.
+pub fn rejection(headers: &HeaderMap, error: &PageError) -> Response {
+    let mut context = error.json();
+    context["needs_token"] = json!(error.status == StatusCode::UNAUTHORIZED);
+    error_response(headers, error, &|| Ok(Html(fragment("rejection", &context)?).into_response()))
+}
+
+fn error_response(headers: &HeaderMap, error: &PageError, html: &dyn Fn() -> Result<Response>) -> Response {
+    let wants_json = headers.get(header::ACCEPT).is_some_and(|accept| accept == "application/json");
+    let page = if wants_json { None } else { html().ok() };
+    (error.status, page.unwrap_or_else(|| json(&error.json()))).into_response()
+}
+
+pub fn json(value: &Value) -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], value.to_string()).into_response()
+}
+
+/// The response to a form that has made its change.
+pub fn done(message: String, location: String) -> Result<Response> {
+    Ok(json(&json!({ "message": message, "location": location })))
+}
+
+/// The response to a form that was sent with `preview`, which changes nothing.
+pub fn preview(command: impl ToString) -> Result<Response> {
+    Ok(json(&json!({ "command": command.to_string() })))
+}
+
+pub fn download(file_name: &str, body: axum::body::Body) -> Response {
+    let disposition = format!("attachment; filename=\"{file_name}\"");
+    ([(header::CONTENT_TYPE, "application/octet-stream"), (header::CONTENT_DISPOSITION, &disposition)], body).into_response()
+}
+
+/// Formats an integer with thousands separators.
+fn grouped(number: i64) -> String {
+    let digits = number.unsigned_abs().to_string();
+    let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
+    format!("{}{}", if number < 0 { "-" } else { "" }, groups.join(","))
+}
+
+pub fn size(bytes: f64) -> String {
+    scaled(bytes, [" B", " kB", " MB", " GB", " TB"])
+}
+
+pub fn compact(number: f64) -> String {
+    scaled(number, ["", "k", "M", "G", "T"])
+}
+
+fn scaled(mut number: f64, units: [&str; 5]) -> String {
+    let mut unit = 0;
+    while number >= 999.5 && unit + 1 < units.len() {
+        (number, unit) = (number / 1000.0, unit + 1);
+    }
+    let decimals = usize::from(number < 100.0);
+    format!("{}{}", format!("{number:.decimals$}").trim_end_matches(".0"), units[unit])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers() {
+        assert_eq!([0, 999, -1000, i64::MAX].map(grouped), ["0", "999", "-1,000", "9,223,372,036,854,775,807"]);
+        assert_eq!([0.0, 100.0, 999.9, 12_340.0, 2e15].map(size), ["0 B", "100 B", "1 kB", "12.3 kB", "2000 TB"]);
+    }
+}

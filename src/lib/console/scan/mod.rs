@@ -1,0 +1,253 @@
+//! Reads offset ranges on a blocking thread, within a deadline and only while the browser waits for the result.
+
+pub mod decode;
+pub mod jq;
+pub mod merge;
+pub mod query;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use futures_util::StreamExt;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::Console;
+use super::error::{PageError, Result};
+use crate::client::{Client, Consumer, Event, Fetched, TimestampType};
+use crate::registry::serdes::SerdeError;
+use crate::toolkit::format::filter::RecordFilter;
+use crate::toolkit::format::jsonl::{self, Embed};
+use crate::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
+use crate::toolkit::offsets::NO_LEADER_TIMEOUT;
+use crate::types::{Offset, TopicPartition};
+use decode::{Decoder, OwnedRecord};
+use jq::{JqOutcome, JqWorker};
+use query::{RecordQuery, Search};
+
+/// The limit on concurrent searches, live tails and exports.
+pub const SCANS_MAX: usize = 8;
+const SLOT_TIMEOUT: Duration = Duration::from_secs(3);
+/// After this time the response starts without a first chunk.
+const FIRST_CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const JQ_BATCH_BYTES: usize = 64 << 10;
+
+pub type Ranges = BTreeMap<TopicPartition, Range<Offset>>;
+/// Receives each match, with the results of the jq expression (one per line) if they differ from the record.
+pub type Sink<'a> = dyn FnMut(&RecordView<'_>, Embed, Option<&str>) -> Result<()> + 'a;
+
+/// A scan's connection to its HTTP response.
+pub struct Output {
+    sender: mpsc::Sender<Result<Vec<u8>>>,
+    deadline: Instant,
+}
+
+impl Output {
+    /// Blocks on a future. Fails if the browser has disconnected or the deadline has passed.
+    pub fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
+        Handle::current().block_on(async {
+            tokio::select! {
+                biased;
+                () = self.sender.closed() => Err(PageError::invalid("the scan was cancelled")),
+                () = tokio::time::sleep_until(self.deadline) => Err(PageError::invalid("the scan reached its time limit")),
+                output = future => Ok(output),
+            }
+        })
+    }
+
+    /// Blocks while the browser is slow. The HTTP server closes a connection that stalls.
+    pub fn send(&self, chunk: Vec<u8>) -> Result<()> {
+        self.sender.blocking_send(Ok(chunk)).map_err(PageError::internal)
+    }
+}
+
+/// Starts a scan and returns its output. An error before the first chunk is returned. A later one aborts the response.
+pub async fn spawn(console: &Console, limit: Duration, scan: impl FnOnce(&Output) -> Result<()> + Send + 'static) -> Result<Body> {
+    let slot = tokio::time::timeout(SLOT_TIMEOUT, Arc::clone(&console.scans).acquire_owned()).await.map_err(|_| {
+        PageError::unavailable("The console is busy", format!("{SCANS_MAX} scans are already running: stop a search, live tail or export"))
+    })?;
+    let (sender, mut receiver) = mpsc::channel(2);
+    tokio::task::spawn_blocking(move || {
+        let output = Output { sender, deadline: Instant::now() + limit };
+        if let Err(error) = scan(&output) {
+            let _ = output.sender.blocking_send(Err(error));
+        }
+        drop(slot);
+    });
+    let first = tokio::time::timeout(FIRST_CHUNK_TIMEOUT, receiver.recv()).await.unwrap_or_default().transpose()?.map(Ok);
+    let chunks = futures_util::stream::iter(first).chain(futures_util::stream::poll_fn(move |context| receiver.poll_recv(context)));
+    Ok(Body::from_stream(chunks.map(|chunk| chunk.map_err(|error| io::Error::other(error.message)))))
+}
+
+/// Finds the records that match a query.
+pub struct Scanner<'a> {
+    pub client: Client,
+    output: &'a Output,
+    consumer: Consumer,
+    decoder: Decoder,
+    filter: Option<RecordFilter>,
+    jq: Option<JqWorker>,
+    /// The records that await the jq worker, and their JSON lines.
+    pending: Vec<(OwnedRecord, Embed)>,
+    pending_lines: Vec<u8>,
+    /// The first error of the jq expression.
+    jq_error: Option<String>,
+}
+
+impl<'a> Scanner<'a> {
+    pub fn new(console: &Console, query: &RecordQuery, output: &'a Output) -> Result<Scanner<'a>> {
+        let (filter, jq) = match &query.search {
+            Search::All => (None, None),
+            Search::Grep(text) => (Some(RecordFilter::parse(text)?), None),
+            Search::Jq(code) => (None, Some(output.wait(JqWorker::start(&console.config.program, code))??)),
+        };
+        let client = output.wait(console.dedicated_client())??;
+        let mut consumer = Consumer::new(&client);
+        consumer.give_up_after(Some(NO_LEADER_TIMEOUT));
+        let decoder = Decoder::new(console, query.topic.as_str(), query.raw);
+        Ok(Scanner { client, output, consumer, decoder, filter, jq, pending: Vec::new(), pending_lines: Vec::new(), jq_error: None })
+    }
+
+    /// Fails if the registry has failed, so that records were left undecoded.
+    pub fn check_registry(&self) -> Result<()> {
+        match &self.decoder.error {
+            Some(SerdeError::Registry(error)) => Err(error.clone().into()),
+            _ => Ok(()),
+        }
+    }
+
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let jq = self.jq_error.iter().map(|error| format!("Records on which the expression fails are skipped, such as {error}"));
+        jq.chain(self.decoder.error.iter().map(|error| format!("Records that cannot be decoded are shown as stored: {error}")))
+    }
+
+    /// Passes the matches in `ranges` to `sink`, in offset order within each partition. Returns each range's first timestamp.
+    pub fn read(&mut self, ranges: &Ranges, sink: &mut Sink<'_>) -> Result<BTreeMap<i32, i64>> {
+        let mut unread = ranges.clone();
+        unread.retain(|_, range| !range.is_empty());
+        self.output.wait(Box::pin(self.consumer.assign_ranges(&unread)))??;
+        let mut first_timestamps = BTreeMap::new();
+        while !unread.is_empty() {
+            match self.output.wait(self.consumer.poll(POLL_INTERVAL))?? {
+                Some(Event::Records(fetched)) => {
+                    let Some(range) = unread.get(fetched.tp()) else { continue };
+                    if fetched.rewound().is_some() {
+                        return Err(PageError::conflict(format!("{} was truncated during the scan", fetched.tp())));
+                    }
+                    let mut first = None;
+                    for_each_view(&fetched, range.end, |view| {
+                        first.get_or_insert(view.timestamp);
+                        self.examine(view, sink)
+                    })?;
+                    if let Some(first) = first {
+                        first_timestamps.entry(fetched.tp().partition.get()).or_insert(first);
+                    }
+                    if range.end <= fetched.next_offset() {
+                        unread.remove(fetched.tp());
+                    }
+                }
+                Some(Event::Failed { error, .. }) => return Err(error.into()),
+                Some(Event::Remade(_)) => return Err(PageError::conflict("the topic was deleted and recreated during the scan")),
+                // Retention can move a position past its range without any record.
+                _ => unread.retain(|tp, range| self.consumer.position(tp).is_none_or(|position| position < range.end)),
+            }
+        }
+        self.run_jq(sink)?;
+        Ok(first_timestamps)
+    }
+
+    fn examine(&mut self, stored: &RecordView<'_>, sink: &mut Sink<'_>) -> Result<()> {
+        // Decoding can block on the registry, once for each schema id.
+        if self.decoder.error.is_some() {
+            self.output.wait(async {})?;
+        }
+        let (view, embed) = self.decoder.decode(stored);
+        if self.filter.as_ref().is_some_and(|filter| !filter.matches(&view)) {
+            return Ok(());
+        }
+        if self.jq.is_none() {
+            return sink(&view, embed, None);
+        }
+        let embed = if matches!(embed, Embed::Key | Embed::Both) { Embed::Both } else { Embed::Value };
+        jsonl::write(&mut self.pending_lines, &view, embed);
+        self.pending.push((OwnedRecord::of(&view), embed));
+        if self.pending_lines.len() >= JQ_BATCH_BYTES { self.run_jq(sink) } else { Ok(()) }
+    }
+
+    fn run_jq(&mut self, sink: &mut Sink<'_>) -> Result<()> {
+        let Some(worker) = self.jq.as_mut().filter(|_| !self.pending.is_empty()) else { return Ok(()) };
+        let outcomes = self.output.wait(worker.run(&self.pending_lines))??;
+        self.pending_lines.clear();
+        for ((record, embed), outcome) in self.pending.drain(..).zip(outcomes) {
+            let headers = record.headers();
+            let view = record.view(&headers);
+            match outcome {
+                JqOutcome::Dropped => {}
+                JqOutcome::Unchanged => sink(&view, embed, None)?,
+                JqOutcome::Results(lines) => sink(&view, embed, Some(&lines))?,
+                JqOutcome::Failed(reason) => {
+                    self.jq_error.get_or_insert_with(|| format!("partition {}, offset {}: {reason}", view.partition, view.offset));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads one record as it is stored.
+pub async fn read_one(console: &Console, tp: &TopicPartition, offset: Offset) -> Result<OwnedRecord> {
+    let missing = || PageError::not_found(format!("{tp} has no record at offset {offset}: it is deleted, compacted or not committed"));
+    let end = offset.get().checked_add(1).and_then(Offset::new).ok_or_else(missing)?;
+    let mut consumer = Consumer::new(&console.dedicated_client().await?);
+    consumer.give_up_after(Some(NO_LEADER_TIMEOUT));
+    consumer.assign_ranges(&Ranges::from([(tp.clone(), offset..end)])).await?;
+    if consumer.end_offsets(std::slice::from_ref(tp)).await?.get(tp).is_none_or(|log_end| *log_end < end) {
+        return Err(missing());
+    }
+    let mut found = None;
+    while consumer.position(tp).is_none_or(|position| position < end) {
+        match consumer.poll(POLL_INTERVAL).await? {
+            Some(Event::Records(fetched)) => for_each_view(&fetched, end, |view| {
+                found = (view.offset == offset.get()).then(|| OwnedRecord::of(view));
+                Ok(())
+            })?,
+            Some(Event::Failed { error, .. }) => return Err(error.into()),
+            _ => {}
+        }
+    }
+    found.ok_or_else(missing)
+}
+
+fn for_each_view(fetched: &Fetched, end: Offset, mut visit: impl FnMut(&RecordView<'_>) -> Result<()>) -> Result<()> {
+    let flow = fetched.for_each(|record| {
+        if record.offset >= end {
+            return ControlFlow::Break(Ok(()));
+        }
+        let batch = BatchMetadata {
+            log_append_time: record.batch.timestamp_type == TimestampType::LogAppendTime,
+            leader_epoch: record.batch.leader_epoch.map_or(-1, |epoch| epoch.get()),
+            compression: record.batch.compression.name(),
+            ..BatchMetadata::default()
+        };
+        let view = RecordView {
+            key: record.key,
+            value: record.value,
+            headers: &Vec::from_iter(record.headers.map(|header| HeaderView { name: header.key, value: header.value })),
+            topic: fetched.tp().topic.as_str(),
+            partition: fetched.tp().partition.get(),
+            offset: record.offset.get(),
+            timestamp: record.timestamp.map_or(-1, |time| time.0),
+            batch,
+            marks: LogOffsets::default(),
+            index: 0,
+        };
+        visit(&view).map_or_else(|error| ControlFlow::Break(Err(error)), ControlFlow::Continue)
+    })?;
+    flow.break_value().unwrap_or(Ok(()))
+}

@@ -1,0 +1,77 @@
+//! Current metadata and offsets, combined with the process states of a local cluster.
+
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+
+use super::Console;
+use crate::client::{Admin, Client, ClientError, Cluster, Isolation, TopicInfo, Topics};
+use crate::cluster::{self, ClusterState};
+use crate::toolkit::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
+use crate::types::BrokerId;
+
+const QUORUM_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// Fetches metadata that lists only live brokers and replicas, and names the active controller if there is one.
+pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Result<Cluster, ClientError>> {
+    Box::pin(async move {
+        let admin = console.client().await?.admin();
+        // This also moves the client away from an isolated broker, whose metadata is stale.
+        let quorum = tokio::time::timeout(QUORUM_TIMEOUT, admin.describe_quorum()).await;
+        let mut cluster = admin.living(topics).await?;
+        match quorum {
+            // Under KRaft, Metadata names an arbitrary broker as the controller.
+            Ok(Ok(quorum)) => cluster.controller = quorum.leader,
+            Ok(Err(error)) if !error.is_retriable() => {}
+            Ok(Err(_)) | Err(_) => cluster.controller = None,
+        }
+        // Without a controller, the metadata keeps listing dead nodes.
+        let nodes = local_state(console).map(|state| state.nodes).unwrap_or_default();
+        let dead: Vec<BrokerId> = nodes.iter().filter(|node| node.alive().is_none()).map(|node| node.id()).collect();
+        cluster.brokers.retain(|id, _| !dead.contains(id));
+        for partition in cluster.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
+            partition.in_sync = partition.synced().filter(|id| !dead.contains(id)).collect();
+            partition.leader.take_if(|leader| dead.contains(leader));
+        }
+        Ok(cluster)
+    })
+}
+
+pub fn local_state(console: &Console) -> Option<ClusterState> {
+    cluster::Cluster::peek(console.config.local.as_ref()?).ok()
+}
+
+/// Returns an admin client that does not let one unresponsive broker delay a page for long.
+pub fn best_effort(client: &Client) -> Admin {
+    client.admin().within(BEST_EFFORT_TIMEOUT)
+}
+
+/// Fetches the watermarks of the partitions whose leaders respond.
+pub fn watermarks(client: &Client, topics: &[&TopicInfo]) -> BoxFuture<'static, Watermarks> {
+    let mut tps = Vec::new();
+    for topic in topics {
+        tps.extend(topic.partitions.iter().filter(|partition| partition.leader.is_some()).map(|partition| topic.tp(partition)));
+    }
+    let admin = best_effort(client);
+    Box::pin(async move { Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await.unwrap_or_default() })
+}
+
+/// Counts partitions by health.
+#[derive(Default, serde::Serialize)]
+pub struct Health {
+    partitions: usize,
+    under_replicated: usize,
+    offline: usize,
+}
+
+impl Health {
+    pub fn of<'a>(topics: impl IntoIterator<Item = &'a TopicInfo>) -> Health {
+        let mut health = Health::default();
+        for partition in topics.into_iter().flat_map(|topic| &topic.partitions) {
+            health.partitions += 1;
+            health.under_replicated += usize::from(partition.in_sync.len() < partition.replicas.len());
+            health.offline += usize::from(partition.is_leaderless());
+        }
+        health
+    }
+}
