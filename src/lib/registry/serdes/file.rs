@@ -203,7 +203,7 @@ fn type_by_content(path: &Path, text: &str) -> SchemaType {
     while innermost["items"].is_object() || innermost["items"].is_string() {
         innermost = &innermost["items"];
     }
-    let is_avro_type = |name| !matches!(name, "object" | "array" | "string" | "number" | "integer" | "boolean" | "null");
+    let is_avro_type = |name| matches!(name, "record" | "enum" | "fixed" | "map" | "int" | "long" | "float" | "double" | "bytes");
     if json.get("$schema").is_none() && (json.is_array() || innermost.is_string() || innermost["type"].as_str().is_some_and(is_avro_type)) {
         SchemaType::Avro
     } else if text.trim_start().starts_with(['{', '[']) || path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
