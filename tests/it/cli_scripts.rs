@@ -15,14 +15,14 @@ use std::process::{Command, Stdio};
 use crate::support::Node;
 
 /// What one command gave, line by line.
-fn run(line: &str, node: &Node, folder: &Path) -> Vec<String> {
+fn run(line: &str, node: &Node, folder: &Path, variables: &[(&str, &str)]) -> Vec<String> {
     let program = Path::new(env!("CARGO_BIN_EXE_klog")).parent().unwrap();
     let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());
     // One that hangs ends with 124.
     let mut command = Command::new("timeout");
     command.args(["120", "sh", "-c", line]).current_dir(folder).stdin(Stdio::null());
     command.env("PATH", path).env("KLOG_BROKERS", node.address()).env("XDG_CONFIG_HOME", folder).env("XDG_DATA_HOME", folder);
-    let output = command.output().unwrap();
+    let output = command.envs(variables.iter().copied()).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let mut lines: Vec<String> = text(&output.stdout).lines().map(str::to_owned).collect();
     lines.extend(text(&output.stderr).lines().map(|line| format!("! {line}")));
@@ -46,9 +46,14 @@ fn fits(expected: &str, line: &str) -> bool {
 }
 
 fn check(name: &str) {
+    check_against(name, &Node::start(), &[]);
+}
+
+/// Runs a script against this node, with more environment variables.
+pub fn check_against(name: &str, node: &Node, variables: &[(&str, &str)]) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts/cli").join(name).with_extension("txt");
     let said = fs::read_to_string(&file).unwrap();
-    let (node, folder) = (Node::start(), tempfile::tempdir().unwrap());
+    let folder = tempfile::tempdir().unwrap();
     let mut came = String::new();
     let mut lines = said.lines().peekable();
     while let Some(line) = lines.next() {
@@ -60,7 +65,7 @@ fn check(name: &str) {
         }
         // An empty line before the next comment is for whoever reads.
         let gap = expected.pop_if(|line| line.is_empty() && lines.peek().is_some());
-        for (at, line) in run(command, &node, folder.path()).into_iter().enumerate() {
+        for (at, line) in run(command, node, folder.path(), variables).into_iter().enumerate() {
             let kept = expected.get(at).filter(|expected| fits(expected, &line));
             came += &format!("{}\n", kept.map_or(line.as_str(), |kept| *kept));
         }

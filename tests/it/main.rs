@@ -24,6 +24,7 @@ mod cli_pages;
 mod cli_partial;
 mod cli_produce;
 mod cli_records;
+mod cli_schemas;
 mod cli_scripts;
 mod cli_silence;
 mod cli_slow_reader;
