@@ -3,8 +3,10 @@
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
 
+use klog::wire::api::k03_metadata::MetadataRequest;
 use tempfile::TempDir;
 
+use crate::raw::Raw;
 use crate::support::{LONG, until};
 use crate::trio::Port;
 
@@ -78,6 +80,10 @@ impl Host {
         self.spawn("--env", variables).ready()
     }
 
+    fn cluster_id(&self, port: usize) -> String {
+        Raw::connect(&self.ports[port].address().to_string()).unwrap().call(12, &MetadataRequest::default()).cluster_id.unwrap()
+    }
+
     /// The names in the warning about configs without effect.
     fn ignored(&self) -> String {
         self.log(0).lines().filter_map(|line| Some(line.split_once("no effect in klog: ")?.1)).collect()
@@ -141,7 +147,7 @@ fn apache_single_node_on_kubernetes() {
         KAFKA_SERVICE_PORT_SASL=9094",
     );
     host.serves_a_group("");
-    host.shows("cluster status -b localhost:%0 --json", "AnyTextIsAClusterIdxyz");
+    assert_eq!(host.cluster_id(0), "AnyTextIsAClusterIdxyz");
     assert!(fs::read_to_string(host.expand("%D/logs/meta.properties")).unwrap().contains("node.id=7"));
     assert_eq!(host.ignored(), "");
 }
@@ -165,7 +171,7 @@ fn three_nodes_with_either_prefix() {
         };
         let host = (0..3).fold(Host::new(), |host, id| host.spawn("--env", &variables(id))).ready();
         host.serves_a_group("");
-        host.shows("cluster status -b localhost:%2 --json", "three-nodes");
+        assert_eq!(host.cluster_id(2), "three-nodes");
     }
 }
 
@@ -277,6 +283,7 @@ fn accepted_suites(host: &Host) -> Vec<&'static str> {
     let accepted = ring::ALL_CIPHER_SUITES.iter().filter(|suite| {
         let mut roots = RootCertStore::empty();
         roots.add(fs::read(format!("{TLS}/ca.der")).unwrap().into()).unwrap();
+        #[allow(deprecated)] // The broker uses the same provider.
         let provider = CryptoProvider { cipher_suites: vec![**suite], ..ring::default_provider() };
         let builder = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&[suite.version()]).unwrap();
         let config = builder.with_root_certificates(roots).with_no_client_auth();
@@ -345,6 +352,7 @@ fn unsafe_environments_stop_the_start() {
         (LOOPBACK, "KAFKA_LISTENERS=A://:1 KAFKA_SSL_KEY_PASSWORD=s3cret", "KAFKA_LISTENERS: invalid value"),
         (LOOPBACK, "KAFKA_NODE_ID_COMMAND=hostname", "does not run commands"),
         (LOOPBACK, "KAFKA_ZOOKEEPER_CONNECT=z:1\nKAFKA_DEFAULT_REPLICATION_FACTOR=3", "needs several brokers"),
+        (LOOPBACK, "KAFKA_ZOOKEEPER_CONNECT=z:1\nKAFKA_BROKER_ID=2", "one of several"),
         (LOOPBACK, "KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:%1,2@localhost:%2,3@localhost:%3", "add KLOG_CLUSTER_SECRET="),
         (sasl, "KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_SERVER_CALLBACK_HANDLER_CLASS=a.B", "could weaken security"),
         (sasl, "KAFKA_OPTS=-Djava.security.auth.login.config=%D/store", "invalid JAAS file"),

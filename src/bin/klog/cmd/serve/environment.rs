@@ -86,9 +86,12 @@ impl Environment {
 
     /// The data directory if no config sets one.
     pub fn default_data(&self) -> Option<PathBuf> {
-        let volume = self.bitnami_volume();
-        let has_volume = self.is_bitnami() && volume.parent().is_some_and(Path::is_dir);
-        if has_volume { Some(volume.join("data")) } else { self.0.get("KLOG_DATA").map(PathBuf::from) }
+        let data = self.bitnami_volume().join("data");
+        // A stray KAFKA_CFG_ variable must not move the data off the volume of another image.
+        let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+        let is_mounted = mounts.lines().filter_map(|mount| mount.split(' ').nth(1)).any(|point| point != "/" && data.starts_with(point));
+        let has_volume = self.is_bitnami() && (is_mounted || self.0.contains_key("KAFKA_VOLUME_DIR"));
+        if has_volume { Some(data) } else { self.0.get("KLOG_DATA").map(PathBuf::from) }
     }
 
     /// Returns one variable per config. `from_file` may name listeners that the variables refer to.

@@ -12,9 +12,10 @@ const CLIENT_PROPERTIES: [&str; 3] = ["security.protocol", "sasl.mechanism", "sa
 const SECURITY_STEMS: &str = "acl auth cert cipher credential encrypt fips jaas jwks jwt kerberos keystore ldap mtls oauth password \
     principal rbac sasl scram secret secur ssl super tls truststore";
 /// Keys without such a word that decide who can connect or what clients can do.
-const ACCESS_KEYS: &str = "listen listeners advertised.listeners host.name controller.listener.names inter.broker.listener.name \
+const ACCESS_KEYS: &str = "listeners advertised.listeners host.name controller.listener.names inter.broker.listener.name \
     connections.max.reauth.ms max.connections max.connections.per.ip max.connections.per.ip.overrides max.connection.creation.rate \
-    delete.topic.enable alter.config.policy.class.name create.topic.policy.class.name client.quota.callback.class";
+    controller.quorum.voters delete.topic.enable alter.config.policy.class.name create.topic.policy.class.name \
+    client.quota.callback.class";
 
 /// Whether the key belongs to a component that klog does not run.
 pub fn is_of_absent_component(key: &str) -> bool {

@@ -49,6 +49,11 @@ impl Ignored {
             if let Some(key) = REPLICATION_KEYS.into_iter().find(is_above_one) {
                 return Err(Failure::usage(format!("{key} needs several brokers, but klog cannot find them through ZooKeeper")).hint(fix));
             }
+            // Kafka's default replication factor for offsets is 3, so a single broker has to set it, unless its image does.
+            if 1 < config.node_id.get() && !settings.contains_key("offsets.topic.replication.factor") {
+                let why = format!("broker {} appears to be one of several, but klog cannot find them through ZooKeeper", config.node_id);
+                return Err(Failure::usage(why).hint(format!("{fix}; for a single broker, remove zookeeper.connect")));
+            }
             warnings.push(format!("klog does not use ZooKeeper, so this broker runs alone; {fix}"));
         }
         self.names.extend(self.foreign.into_keys());
