@@ -146,6 +146,24 @@ pub(super) fn write_compact(mut json: &[u8], out: &mut Vec<u8>) {
     }
 }
 
+/// Replaces `//` and `/* */` comments with spaces, which keeps the line numbers of errors. Avro's Java parser allows comments.
+pub(super) fn without_comments(mut text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    while let Some(at) = text.find(['"', '/']) {
+        let (before, rest) = text.split_at(at);
+        let (len, is_comment) = match rest.as_bytes() {
+            [b'"', ..] => (string_len(rest.as_bytes()), false),
+            [_, b'/', ..] => (rest.find(['\n', '\r']).unwrap_or(rest.len()), true),
+            [_, b'*', ..] => rest[2..].find("*/").map_or((rest.len(), false), |end| (end + 4, true)),
+            _ => (1, false),
+        };
+        out += before;
+        out.extend(rest[..len].chars().map(|c| if is_comment && c != '\n' { ' ' } else { c }));
+        text = &rest[len..];
+    }
+    out + text
+}
+
 /// Returns the length of the string token at the start of `json`, with its quotes.
 fn string_len(json: &[u8]) -> usize {
     let mut at = 1;

@@ -14,7 +14,7 @@ mod temporal;
 use std::collections::HashMap;
 
 use super::error::excerpt;
-use super::json::{DEPTH_MAX, Json};
+use super::json::{DEPTH_MAX, Json, without_comments};
 use super::{DataError, Format, Incompatibility, ResolvedReference, Scalars, Schema, SchemaError};
 use canonical::PropertyOrder;
 use temporal::Temporal;
@@ -33,11 +33,12 @@ impl AvroSchema {
     pub fn parse(text: &str, references: &[ResolvedReference]) -> Result<AvroSchema, SchemaError> {
         let mut parser = parse::Parser::default();
         for reference in references {
-            Json::parse_schema(&reference.text)
+            Json::parse_schema(&without_comments(&reference.text))
                 .and_then(|json| parser.document(&json))
                 .map_err(|error| error.within(format_args!("reference '{}'", excerpt(&reference.name))))?;
         }
-        let json = Json::parse_schema(text)?;
+        let text = without_comments(text);
+        let json = Json::parse_schema(&text)?;
         let root = parser.document(&json)?;
         let (stored, normalized) = (canonical::text(json.clone(), PropertyOrder::AsWritten), canonical::text(json, PropertyOrder::Sorted));
         Ok(AvroSchema { types: parser.into_types(), root, stored, normalized })

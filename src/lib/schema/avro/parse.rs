@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::decimal::{BYTES_MAX, DIGITS_MAX};
+use super::decimal::{BYTES_MAX, DIGITS_MAX, Decimal};
 use super::{Binary, Branch, Enum, Field, Name, Record, Temporal, Type, TypeId, Union, split_name};
 use crate::schema::SchemaError;
 use crate::schema::error::excerpt;
@@ -169,7 +169,7 @@ pub(super) fn primitive(name: &str, json: &Json) -> Option<Type> {
 /// An unknown or invalid logical type is ignored, as the specification requires.
 fn binary(json: &Json, size: Option<usize>) -> Binary {
     let decimal = || {
-        let (precision, scale) = (json.get("precision")?.as_usize()?, json.get("scale").map_or(Some(0), Json::as_usize)?);
+        let (precision, scale) = (digits_count(json.get("precision")?)?, json.get("scale").map_or(Some(0), digits_count)?);
         let digits_max = size.map_or(DIGITS_MAX, |size| ((8.0 * size as f64 - 1.0) * std::f64::consts::LOG10_2) as usize);
         ((1..=digits_max.min(DIGITS_MAX)).contains(&precision) && scale <= precision).then_some(Binary::Decimal { precision, scale })
     };
@@ -180,6 +180,11 @@ fn binary(json: &Json, size: Option<usize>) -> Binary {
         (Some("duration"), Some(12)) => Binary::Duration,
         _ => Binary::Plain,
     }
+}
+
+/// Also accepts `"9"` and `9.0`. Ignoring the logical type for them would store the text of a CSV cell as the decimal's bytes.
+fn digits_count(json: &Json) -> Option<usize> {
+    Decimal::parse(if let Json::Number(text) = json { text } else { json.as_str()? })?.into_integer()?.try_into().ok()
 }
 
 fn enumeration(json: &Json) -> Result<Enum> {

@@ -119,6 +119,7 @@ fn csv_cells_take_their_types_from_the_schema() {
         ("[`null`,`double`]", "1.5", "{`a`:1.5}"),
         ("[`int`,`long`]", "{\\`long\\`:1}", "{`a`:{`long`:1}}"),
         ("`int`,`default`:3", "", "{`a`:3}"),
+        ("{`type`:`bytes`,`logicalType`:`decimal`,`precision`:`9`,`scale`:2.0}", "12", "{`a`:12.00}"),
         (DECIMAL, "12", "{`a`:12.00}"),
         (DATE, "2024-05-01", "{`a`:`2024-05-01`}"),
         (TIMESTAMP, "1714564800000", "{`a`:`2024-05-01T12:00:00.000Z`}"),
@@ -153,6 +154,8 @@ fn names_resolve_to_references_and_invalid_schemas_are_explained() {
     let rows = [
         ("[`null`, `shop.Item`]", ORDER, "[`null`,`shop.Item`]"),
         (COLOR, COLOR, COLOR),
+        ("/* é ` */ {`type`:`int`, // note\n`see`:`a//b`}", "`int` // note", "{`type`:`int`,`see`:`a//b`}"),
+        ("/*\n*/ `int` /*/", COLOR, "invalid JSON: trailing characters at line 2.."),
         ("`int`", "{", "reference 'other': invalid JSON.."),
         (&record("R", "{`name`:`a`,`type`:`Item`}"), ORDER, "field 'a': unknown type 'Item'.."),
         (&record("R", "{`name`:`a`}"), ORDER, "field 'a': `type` is missing"),
