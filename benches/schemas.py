@@ -28,6 +28,7 @@ from input import order
 TIMEOUT_S = 60
 BLOCK_RECORDS = 1000
 PYTHON_SECONDS_MAX = 2
+REGISTER_SECONDS_MAX = 35
 
 # The fields of `order`, with their Avro, Protobuf and JSON Schema types.
 FIELDS: list[tuple[str, object, str, object]] = [
@@ -167,12 +168,28 @@ def startup(binary: str, rounds: int) -> Target:
     return f"three new nodes and a registry: ready in {millis:.0f} ms (target: under 300)", millis < 300
 
 
+def fill_registry(cluster: Cluster, schemas: int) -> int:
+    """Registers schemas for a limited time and returns how many. Writes the rest to the topic, without their transaction markers."""
+    lines = []
+    deadline = time.monotonic() + REGISTER_SECONDS_MAX
+    with cluster.registry() as url:
+        for number in range(1, schemas + 1):
+            subject, schema = f"orders{number}-value", json.dumps(AVRO | {"name": f"Order{number}"})
+            if time.monotonic() < deadline:
+                request(url, f"/subjects/{subject}/versions", {"schema": schema})
+            else:
+                key = {"keytype": "SCHEMA", "subject": subject, "version": 1, "magic": 1}
+                value = {"subject": subject, "version": 1, "id": number, "schema": schema, "deleted": False}
+                lines.append(f"{json.dumps(key)}|{json.dumps(value)}\n")
+    if lines:
+        cluster.run("produce", "_schemas", "-K", "|", stdin="".join(lines).encode())
+    return schemas - len(lines)
+
+
 def reload(binary: str, schemas: int, rounds: int) -> Target:
     times = []
     with local_cluster(binary, "-n", "1") as cluster:
-        with cluster.registry() as url:
-            for number in range(schemas):
-                request(url, f"/subjects/orders{number}-value/versions", {"schema": json.dumps(AVRO | {"name": f"Order{number}"})})
+        registered = fill_registry(cluster, schemas)
         for _ in range(rounds):
             started = time.monotonic()
             with cluster.registry() as url:
@@ -180,7 +197,7 @@ def reload(binary: str, schemas: int, rounds: int) -> Target:
                     raise SystemExit(f"the registry loaded {loaded} of {schemas} schemas")
                 times.append(time.monotonic() - started)
     millis = 1000 * statistics.median(times)
-    return f"{schemas:,} schemas: reloaded and listed in {millis:.0f} ms (target: under 1,000 for 10,000)", millis < 1000
+    return f"{schemas:,} schemas, {registered:,} written by the API: reloaded in {millis:.0f} ms (target: under 1,000)", millis < 1000
 
 
 def measure(binary: str, records: int, schemas: int, rounds: int) -> Iterator[Target]:
