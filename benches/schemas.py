@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures schema decoding, the start of a cluster with a registry, and the registry's reload, on temporary loopback clusters.
 
-Run it with the Python that tests/clients/setup installs, by default ~/.cache/klog/clients/venv/bin/python.
+Run it with the Python that tests/clients/setup installs, by default ~/.cache/klog/clients/venv-serializers/bin/python.
 The comparison favors Confluent's consumer: its time excludes startup and printing, and klog's includes both.
 Exits with 1 if a target is missed.
 """
