@@ -20,6 +20,7 @@ pub mod registry;
 pub mod replica;
 #[doc(hidden)]
 pub mod schema;
+mod share;
 #[cfg(test)]
 mod sim;
 #[doc(hidden)]

@@ -21,7 +21,7 @@ use crate::group::{self, Event, GroupError, Groups, Ticket};
 use crate::log::{EndTxn, TxnProof};
 use crate::txn::{self, Ask, Transactions};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, ProducerId, TopicId, TopicPartition, TransactionalId};
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 use crate::wire::api::k27_write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::ProducerStamp;
@@ -175,7 +175,7 @@ impl Node {
 impl RequestMetrics {
     /// Counts the bytes of a request frame, and returns its arrival time.
     pub fn asked(&self, frame: &[u8]) -> Instant {
-        if let Some(api) = frame.first_chunk().and_then(|key| ApiKey::try_from(i16::from_be_bytes(*key)).ok()) {
+        if let Some(api) = frame.first_chunk().and_then(|key| Api::try_from(i16::from_be_bytes(*key)).ok()) {
             self.received(api, frame.len());
         }
         Instant::now()

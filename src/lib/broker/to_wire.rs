@@ -8,6 +8,7 @@ use crate::controller::{CredentialRefusal, Refusal};
 use crate::group::{AppendFailure, GroupError};
 use crate::log::{AppendError, InvalidBatch, ReadError};
 use crate::replica;
+use crate::share::ShareError;
 use crate::txn::{self, TxnError};
 use crate::wire::error::ErrorCode;
 
@@ -194,6 +195,30 @@ pub fn delete_records(error: &DeleteRecordsError) -> ErrorCode {
         DeleteRecordsError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         DeleteRecordsError::Log(_) => ErrorCode::KafkaStorageError,
         DeleteRecordsError::Gone => GONE,
+    }
+}
+
+/// Why a share group request failed.
+pub fn share(error: ShareError) -> ErrorCode {
+    match error {
+        ShareError::Invalid(_) => ErrorCode::InvalidRequest,
+        ShareError::InvalidGroupId => ErrorCode::InvalidGroupId,
+        ShareError::GroupNotFound | ShareError::NotShareGroup => ErrorCode::GroupIdNotFound,
+        ShareError::NonEmptyGroup => ErrorCode::NonEmptyGroup,
+        ShareError::GroupFull => ErrorCode::GroupMaxSizeReached,
+        ShareError::UnknownMember => ErrorCode::UnknownMemberId,
+        ShareError::FencedMember => ErrorCode::FencedMemberEpoch,
+        ShareError::NoState => ErrorCode::UnknownTopicOrPartition,
+        ShareError::FencedState => ErrorCode::NotLeaderOrFollower,
+        ShareError::NotAcquired | ShareError::RenewalDisabled => ErrorCode::InvalidRecordState,
+        ShareError::SessionNotFound => ErrorCode::ShareSessionNotFound,
+        ShareError::InvalidSessionEpoch => ErrorCode::InvalidShareSessionEpoch,
+        ShareError::SessionLimit => ErrorCode::ShareSessionLimitReached,
+        ShareError::NotCoordinator => ErrorCode::NotCoordinator,
+        ShareError::Loading => ErrorCode::CoordinatorLoadInProgress,
+        ShareError::Unavailable => ErrorCode::CoordinatorNotAvailable,
+        ShareError::Storage => ErrorCode::KafkaStorageError,
+        ShareError::Unconfirmed => ErrorCode::RequestTimedOut,
     }
 }
 

@@ -157,6 +157,7 @@ fn part(key: &Bytes, value: Option<Bytes>) -> Option<InternalRecord> {
         15 => ("ShareGroupStatePartitionMetadata", false),
         16 => ("ConsumerGroupRegularExpression", true),
         17 => ("StreamsGroupMetadata", false),
+        30_000 => ("SharePartitionState", false),
         _ => return None,
     };
     let (group, rest) = text(&key[2..])?;

@@ -241,6 +241,7 @@ impl BrokerConfig {
                 other => other,
             })
         })?;
+        super::share::ShareConfig::check(&layers, &none)?;
         GroupConsumerConfig::check_together(&layers, &none)
     }
 

@@ -1,6 +1,7 @@
 //! Configuration: one table of keys ([`KEYS`]), how a value is checked, and which of several settings of a key holds.
 //! Must never know who reads a key, or where settings are kept.
 
+pub(crate) mod share;
 pub mod text;
 pub(crate) mod unimplemented;
 pub mod yaml;

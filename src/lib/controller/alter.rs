@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::config::share::ShareConfig;
 use crate::config::{self, BrokerConfig, ConfigError, GroupConsumerConfig, Key, Kind, Layers, Scope, Settings};
 use crate::types::limits::TEXT_BYTES_MAX;
 
@@ -59,7 +60,8 @@ fn one(image: &ClusterImage, change: &ConfigChange, rules: &Rules<'_>, records: 
         let set = changed.iter().filter_map(|name| Some((name, after.get(*name)?)));
         set.into_iter().try_for_each(|(name, value)| rules.config.group_consumer.check(name, value))?;
         let none = Settings::new();
-        let together = |own| GroupConsumerConfig::check_together(&Layers { node: &none, cluster: &none, fixed: rules.fixed }, own);
+        let layers = Layers { node: &none, cluster: &none, fixed: rules.fixed };
+        let together = |own| GroupConsumerConfig::check_together(&layers, own).and_then(|()| ShareConfig::check(&layers, own));
         if together(&after) != together(before) {
             together(&after)?;
         }

@@ -228,6 +228,11 @@ impl Groups {
             || matches!(event, Event::Heartbeat(_, whom) if awaits_topic(whom))
     }
 
+    /// Whether the group exists, or will once a pending offset commit is replicated.
+    pub(crate) fn contains(&self, group: &str) -> bool {
+        self.groups.contains_key(group) || self.appends.partitions(&group.into()).next().is_some()
+    }
+
     /// All groups, by name.
     pub fn list(&self) -> impl Iterator<Item = Listed> {
         self.groups.values().map(|group| Listed {

@@ -30,6 +30,7 @@ mod scrub;
 mod scrub_indexes;
 mod segment;
 mod snapshot;
+mod span;
 mod spare;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -61,6 +62,7 @@ pub use read::{Batches, ReadBounds, ReadFrom, TimedOffset};
 pub(crate) use refetch::{PeerRead, RepairSource};
 pub(crate) use repair::RepairError;
 pub(crate) use scrub::ScrubJob;
+pub(crate) use span::Span;
 pub use spare::SpareJob;
 pub use txn::{EndTxn, TxnProof, VerificationGuard};
 pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate, validate_within};

@@ -144,7 +144,7 @@ impl Log {
     }
 
     /// The first batch that ends within these offsets, and the number of its segment.
-    fn first_batch(&self, offsets: Range<Offset>, source: ReadFrom) -> Result<Option<(usize, Found)>, ReadError> {
+    pub(super) fn first_batch(&self, offsets: Range<Offset>, source: ReadFrom) -> Result<Option<(usize, Found)>, ReadError> {
         let segments = self.segments.iter().enumerate().skip(self.segment_of(offsets.start));
         for (i, segment) in segments.take_while(|(_, segment)| segment.base < offsets.end) {
             // Compaction may have left the segment without anything from there on.

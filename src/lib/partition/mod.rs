@@ -33,6 +33,7 @@ pub use follower::{Copied, CopyError, Heard};
 pub use maintenance::DeleteRecordsError;
 pub use metadata::IsrProposal;
 pub(crate) use metadata::{active_brokers, assignment_of, is_adding_replica, isr_answer_of};
+pub(crate) use read::SpanParams;
 pub use read::{Copying, Isolation, Look, Marks, PartitionReadError, ReadAsk, ReadGot, Reader};
 
 /// Receives a driver's output. The broker's implementation runs under the partition lock, so no method may block.

@@ -1,6 +1,8 @@
 //! Fetches and offset queries: who may read, up to which offset, and whether the reader's log has diverged.
 
-use crate::log::{AbortedTxn, Log, ReadBounds, ReadError, ReadFrom};
+use std::ops::Range;
+
+use crate::log::{AbortedTxn, Log, ReadBounds, ReadError, ReadFrom, Span};
 use crate::os::FileSlice;
 use crate::replica::{Event, Refusal};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
@@ -39,6 +41,16 @@ pub struct ReadAsk {
     /// Whether a follower may serve the fetch (KIP-392).
     pub any_replica: bool,
     /// Whether the lookup may block on the disk.
+    pub source: ReadFrom,
+}
+
+/// The parameters of a share group's read from one partition.
+pub(crate) struct SpanParams {
+    pub epoch: LeaderEpoch,
+    pub offsets: Range<i64>,
+    pub bytes_max: usize,
+    pub first_batch_always: bool,
+    pub is_read_committed: bool,
     pub source: ReadFrom,
 }
 
@@ -192,6 +204,18 @@ impl<O: Observer> Driver<O> {
             });
         }
         Ok(result)
+    }
+
+    /// Returns the committed batches that contain the requested offsets, on the leader. Offsets outside the log return nothing.
+    pub(crate) fn read_span(&mut self, params: &SpanParams) -> Result<Option<Span>, PartitionReadError> {
+        let SpanParams { epoch, bytes_max, first_batch_always, is_read_committed, source, .. } = *params;
+        let (marks, log) = (self.leader_offsets(Some(epoch))?, self.readable_log()?);
+        let Some((from, until)) = Offset::new(params.offsets.start).zip(Offset::new(params.offsets.end)) else { return Ok(None) };
+        let upper = if is_read_committed { marks.last_stable } else { marks.high_watermark };
+        let bounds = ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer: true, source };
+        let span = log.read_span(bounds, until, is_read_committed).map_err(|error| log.retriable_if_repairable(error));
+        self.release_files(from);
+        Ok(span?)
     }
 
     /// Checks a reader whose log ends at `from` with a record of `last_epoch` (KIP-595). If it has records that this log does not have,

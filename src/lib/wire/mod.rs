@@ -10,6 +10,7 @@ pub mod header;
 pub mod records;
 #[cfg(test)]
 pub(crate) mod sample;
+pub(crate) mod share_records;
 #[cfg(test)]
 mod tests;
 pub mod txn_records;

@@ -5,9 +5,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::os::FileSlice;
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 use crate::wire::codec::{Wire, Writer};
-use crate::wire::header::write_response_header;
 
 /// Encoded responses in request order. Records may stay in their segment files, to be sent with `sendfile`.
 #[derive(Default)]
@@ -21,10 +20,10 @@ pub struct ResponseBuffer {
 
 impl ResponseBuffer {
     /// Encodes one response. `slices` fill the gaps that its `Records::Elsewhere` fields leave.
-    pub fn put(&mut self, api: ApiKey, version: i16, correlation_id: i32, response: &impl Wire, slices: &[FileSlice]) {
+    pub fn put(&mut self, api: Api, version: i16, correlation_id: i32, response: &impl Wire, slices: &[FileSlice]) {
         let (start, gaps) = (self.writer.bytes.len(), self.writer.gaps.len());
         self.writer.put(&[0; 4]);
-        write_response_header(api, version, correlation_id, &mut self.writer);
+        api.write_response_header(version, correlation_id, &mut self.writer);
         response.put(api.version(version), &mut self.writer);
         let mut length = self.writer.bytes.len() - start - 4;
         for gap in self.writer.gaps.iter().skip(gaps) {

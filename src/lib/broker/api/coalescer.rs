@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::broker::drivers::share::ShareConnection;
 use crate::broker::storage::partition::Partition;
 
 use super::gaps::Gaps;
@@ -19,6 +20,8 @@ pub struct WriteCoalescer {
     pub is_unanswered: bool,
     /// Recently rejected batches, which later ones must not overtake.
     pub gaps: Gaps,
+    /// The share sessions that end with the connection. They are here because no other handler state has its lifetime.
+    pub share_sessions: Option<ShareConnection>,
     open: Vec<Arc<Partition>>,
 }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::broker::state::quotas::Quotas;
 use crate::broker::telemetry::notices::CloseReason;
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 use crate::wire::api::k18_api_versions::ResponseApiKey;
 use crate::wire::codec::Reader;
 use crate::wire::error::ErrorCode;
@@ -27,15 +27,15 @@ use super::reply::{Close, Reply, Responder, close_connection};
 /// An `inline` handler has `fn begin`, which returns a [`Reply`]. Any other has `async fn handle`, which returns the response; a value
 /// after the versions is passed to it as an extra argument.
 macro_rules! served {
-    (
+    ($(
         inline { $($inline_name:ident $inline_module:ident $inline_min:literal..=$inline_max:literal;)* }
-        $($name:ident $module:ident $min:literal..=$max:literal $(, $extra:expr)?;)*
-    ) => {
+        async { $($name:ident $module:ident $min:literal..=$max:literal $(, $extra:expr)?;)* }
+    )*) => {
         /// The version ranges that ApiVersions advertises, ordered by API key.
-        pub const SERVED: &[ResponseApiKey] = &[
-            $(ResponseApiKey { api_key: ApiKey::$inline_name as i16, min_version: $inline_min, max_version: $inline_max },)*
-            $(ResponseApiKey { api_key: ApiKey::$name as i16, min_version: $min, max_version: $max }),*
-        ];
+        pub const SERVED: &[ResponseApiKey] = &[$(
+            $(ResponseApiKey { api_key: Api::$inline_name as i16, min_version: $inline_min, max_version: $inline_max },)*
+            $(ResponseApiKey { api_key: Api::$name as i16, min_version: $min, max_version: $max },)*
+        )*];
 
         fn call_handler(
             cx: &Arc<Context>,
@@ -45,14 +45,14 @@ macro_rules! served {
             coalescer: &mut WriteCoalescer,
         ) -> Result<Reply, Close> {
             match responder.api {
-                $(ApiKey::$inline_name => $inline_module::begin(cx, responder, responder.decode(cx, body)?, out, coalescer),)*
-                $(ApiKey::$name => {
+                $($(Api::$inline_name => $inline_module::begin(cx, responder, responder.decode(cx, body)?, out, coalescer),)*)*
+                $($(Api::$name => {
                     let (request, cx) = (responder.decode(cx, body)?, Arc::clone(cx));
                     Ok(Reply::Pending(Box::pin(async move {
                         let response = $module::handle(&cx, responder.version, request $(, $extra)?).await;
                         Ok(responder.encode(&cx, response.into()))
                     })))
-                })*
+                })*)*
                 _ => Err(Close),
             }
         }
@@ -64,59 +64,72 @@ served! {
         Produce k00_produce 0..=13;
         Fetch k01_fetch 4..=18;
     }
-    ListOffsets k02_list_offsets 1..=11;
-    Metadata k03_metadata 0..=13;
-    OffsetCommit k08_offset_commit 2..=10;
-    OffsetFetch k09_offset_fetch 1..=10;
-    FindCoordinator k10_find_coordinator 0..=6;
-    JoinGroup k11_join_group 0..=9;
-    Heartbeat k12_heartbeat 0..=4;
-    LeaveGroup k13_leave_group 0..=5;
-    SyncGroup k14_sync_group 0..=5;
-    DescribeGroups k15_describe_groups 0..=6;
-    ListGroups k16_list_groups 0..=5;
-    SaslHandshake k17_sasl_handshake 0..=1;
-    ApiVersions k18_api_versions 0..=4, SERVED;
-    CreateTopics k19_create_topics 2..=7;
-    DeleteTopics k20_delete_topics 1..=6;
-    DeleteRecords k21_delete_records 0..=2;
-    InitProducerId k22_init_producer_id 0..=5;
-    OffsetForLeaderEpoch k23_offset_for_leader_epoch 2..=4;
-    AddPartitionsToTxn k24_add_partitions_to_txn 0..=5;
-    AddOffsetsToTxn k25_add_offsets_to_txn 0..=4;
-    EndTxn k26_end_txn 0..=5;
-    WriteTxnMarkers k27_write_txn_markers 1..=2;
-    TxnOffsetCommit k28_txn_offset_commit 0..=5;
-    DescribeAcls k29_describe_acls 1..=3;
-    CreateAcls k30_create_acls 1..=3;
-    DeleteAcls k31_delete_acls 1..=3;
-    DescribeConfigs k32_describe_configs 1..=4;
-    AlterConfigs k33_alter_configs 0..=2;
-    AlterReplicaLogDirs k34_alter_replica_log_dirs 1..=2;
-    DescribeLogDirs k35_describe_log_dirs 1..=5;
-    SaslAuthenticate k36_sasl_authenticate 0..=2;
-    CreatePartitions k37_create_partitions 0..=3;
-    DeleteGroups k42_delete_groups 0..=2;
-    ElectLeaders k43_elect_leaders 0..=2;
-    IncrementalAlterConfigs k44_incremental_alter_configs 0..=1;
-    AlterPartitionReassignments k45_alter_partition_reassignments 0..=1;
-    ListPartitionReassignments k46_list_partition_reassignments 0..=0;
-    OffsetDelete k47_offset_delete 0..=0;
-    DescribeClientQuotas k48_describe_client_quotas 0..=1;
-    AlterClientQuotas k49_alter_client_quotas 0..=1;
-    DescribeUserScramCredentials k50_describe_user_scram_credentials 0..=0;
-    AlterUserScramCredentials k51_alter_user_scram_credentials 0..=0;
-    DescribeQuorum k55_describe_quorum 0..=2;
-    UpdateFeatures k57_update_features 0..=2;
-    DescribeCluster k60_describe_cluster 0..=2;
-    DescribeProducers k61_describe_producers 0..=0;
-    UnregisterBroker k64_unregister_broker 0..=0;
-    DescribeTransactions k65_describe_transactions 0..=0;
-    ListTransactions k66_list_transactions 0..=2;
-    ConsumerGroupHeartbeat k68_consumer_group_heartbeat 0..=1;
-    ConsumerGroupDescribe k69_consumer_group_describe 0..=1;
-    ListConfigResources k74_list_config_resources 0..=1;
-    DescribeTopicPartitions k75_describe_topic_partitions 0..=0;
+    async {
+        ListOffsets k02_list_offsets 1..=11;
+        Metadata k03_metadata 0..=13;
+        OffsetCommit k08_offset_commit 2..=10;
+        OffsetFetch k09_offset_fetch 1..=10;
+        FindCoordinator k10_find_coordinator 0..=6;
+        JoinGroup k11_join_group 0..=9;
+        Heartbeat k12_heartbeat 0..=4;
+        LeaveGroup k13_leave_group 0..=5;
+        SyncGroup k14_sync_group 0..=5;
+        DescribeGroups k15_describe_groups 0..=6;
+        ListGroups k16_list_groups 0..=5;
+        SaslHandshake k17_sasl_handshake 0..=1;
+        ApiVersions k18_api_versions 0..=4, SERVED;
+        CreateTopics k19_create_topics 2..=7;
+        DeleteTopics k20_delete_topics 1..=6;
+        DeleteRecords k21_delete_records 0..=2;
+        InitProducerId k22_init_producer_id 0..=5;
+        OffsetForLeaderEpoch k23_offset_for_leader_epoch 2..=4;
+        AddPartitionsToTxn k24_add_partitions_to_txn 0..=5;
+        AddOffsetsToTxn k25_add_offsets_to_txn 0..=4;
+        EndTxn k26_end_txn 0..=5;
+        WriteTxnMarkers k27_write_txn_markers 1..=2;
+        TxnOffsetCommit k28_txn_offset_commit 0..=5;
+        DescribeAcls k29_describe_acls 1..=3;
+        CreateAcls k30_create_acls 1..=3;
+        DeleteAcls k31_delete_acls 1..=3;
+        DescribeConfigs k32_describe_configs 1..=4;
+        AlterConfigs k33_alter_configs 0..=2;
+        AlterReplicaLogDirs k34_alter_replica_log_dirs 1..=2;
+        DescribeLogDirs k35_describe_log_dirs 1..=5;
+        SaslAuthenticate k36_sasl_authenticate 0..=2;
+        CreatePartitions k37_create_partitions 0..=3;
+        DeleteGroups k42_delete_groups 0..=2;
+        ElectLeaders k43_elect_leaders 0..=2;
+        IncrementalAlterConfigs k44_incremental_alter_configs 0..=1;
+        AlterPartitionReassignments k45_alter_partition_reassignments 0..=1;
+        ListPartitionReassignments k46_list_partition_reassignments 0..=0;
+        OffsetDelete k47_offset_delete 0..=0;
+        DescribeClientQuotas k48_describe_client_quotas 0..=1;
+        AlterClientQuotas k49_alter_client_quotas 0..=1;
+        DescribeUserScramCredentials k50_describe_user_scram_credentials 0..=0;
+        AlterUserScramCredentials k51_alter_user_scram_credentials 0..=0;
+        DescribeQuorum k55_describe_quorum 0..=2;
+        UpdateFeatures k57_update_features 0..=2;
+        DescribeCluster k60_describe_cluster 0..=2;
+        DescribeProducers k61_describe_producers 0..=0;
+        UnregisterBroker k64_unregister_broker 0..=0;
+        DescribeTransactions k65_describe_transactions 0..=0;
+        ListTransactions k66_list_transactions 0..=2;
+        ConsumerGroupHeartbeat k68_consumer_group_heartbeat 0..=1;
+        ConsumerGroupDescribe k69_consumer_group_describe 0..=1;
+        ListConfigResources k74_list_config_resources 0..=1;
+        DescribeTopicPartitions k75_describe_topic_partitions 0..=0;
+        ShareGroupHeartbeat k76_share_group_heartbeat 1..=1;
+        ShareGroupDescribe k77_share_group_describe 1..=1;
+    }
+    inline {
+        ShareFetch k78_share_fetch 1..=2;
+    }
+    async {
+        ShareAcknowledge k79_share_acknowledge 1..=2;
+        DescribeShareGroupOffsets k90_describe_share_group_offsets 0..=1;
+        AlterShareGroupOffsets k91_alter_share_group_offsets 0..=0;
+        DeleteShareGroupOffsets k92_delete_share_group_offsets 0..=0;
+    }
 }
 
 /// Starts one request. A response that is ready at once is appended to `out`.
@@ -143,7 +156,7 @@ fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalesce
     if *cx.client_id != *client_id {
         *cx = Arc::new(Context { client_id: client_id.into(), ..Context::clone(cx) });
     }
-    let api = ApiKey::try_from(header.key).map_err(|_| close_connection(cx, CloseReason::Unserved))?;
+    let api = Api::try_from(header.key).map_err(|_| close_connection(cx, CloseReason::Unserved))?;
     let responder = Responder::new(cx, api, &header, request_bytes);
     if cx.inside && internal::serves(api) {
         api.checked_version(version).map_err(|_| Close)?;
@@ -153,12 +166,12 @@ fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalesce
     let is_supported = api.checked_version(version).is_ok() && (served.min_version..=served.max_version).contains(&version);
     match (is_supported, api) {
         // The metadata of an isolated node may be stale. Closing the connection makes the client try another broker.
-        (true, ApiKey::Metadata) if cx.node.quorum.is_cut_off() => Err(Close),
+        (true, Api::Metadata) if cx.node.quorum.is_cut_off() => Err(Close),
         (true, _) if forward::is_forwarded(api) => {
             Ok(Reply::Pending(Box::pin(forward::serve(cx.clone(), responder, body.frame().clone()))))
         }
         (true, _) => call_handler(cx, responder, body, out, coalescer),
-        (false, ApiKey::ApiVersions) => {
+        (false, Api::ApiVersions) => {
             let response = k18_api_versions::unknown_version(served);
             out.put(api, 0, header.correlation_id, &response, &[]);
             responder.record(cx, || Some(response.error_code));
@@ -177,7 +190,7 @@ fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalesce
     }
 }
 
-fn versions_of(api: ApiKey) -> Option<&'static ResponseApiKey> {
+fn versions_of(api: Api) -> Option<&'static ResponseApiKey> {
     SERVED.iter().find(|served| served.api_key == api as i16)
 }
 
@@ -186,7 +199,7 @@ fn begin_here(cx: &Arc<Context>, frame: Bytes, out: &mut ResponseBuffer) -> Resu
     let request_bytes = frame.len();
     let mut body = Reader::of_client(frame);
     let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
-    let api = ApiKey::try_from(header.key).map_err(|_| Close)?;
+    let api = Api::try_from(header.key).map_err(|_| Close)?;
     let served = versions_of(api).ok_or(Close)?;
     if !forward::is_forwarded(api) || !(served.min_version..=served.max_version).contains(&header.version) {
         return Err(Close);
@@ -206,7 +219,7 @@ mod tests {
             assert!(pair[0].api_key < pair[1].api_key);
         }
         for served in SERVED {
-            let (first, last) = ApiKey::try_from(served.api_key).expect("a key of ours").versions();
+            let (first, last) = Api::try_from(served.api_key).expect("a key of ours").versions();
             assert!(served.max_version <= last);
             assert!((served.api_key as usize) < crate::broker::telemetry::requests::API_KEYS_END);
             // Produce alone tells a first version that it refuses.

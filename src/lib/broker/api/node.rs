@@ -6,6 +6,7 @@ use crate::access::Authorizer;
 use crate::broker::config::ServerConfig;
 use crate::broker::drivers::groups::{GroupCoordinators, GroupService};
 use crate::broker::drivers::quorum::{ControllerClient, QuorumHandle};
+use crate::broker::drivers::share::ShareService;
 use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::pool::BlockingPool;
@@ -63,6 +64,7 @@ pub struct Node {
     pub tasks: Tasks,
     pub(crate) controller_client: ControllerClient,
     pub(crate) group_service: Arc<GroupService>,
+    pub(crate) share_service: Arc<ShareService>,
     pub(crate) txn_service: Arc<TxnService>,
     /// Flushes that requests wait for.
     pub(crate) flushes: Flushes,

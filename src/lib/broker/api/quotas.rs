@@ -10,14 +10,14 @@ use crate::access::{QuotaKey, Who};
 use crate::broker::state::quotas::Quotas;
 use crate::types::limits::PARTITIONS_PER_REQUEST_MAX;
 use crate::types::{Clock, SystemClock, Tick};
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 
 use super::context::Context;
 
 /// One answer on its way to a client.
 pub struct Answered {
     /// To what.
-    pub api: ApiKey,
+    pub api: Api,
     /// Bytes of the request.
     pub request_bytes: usize,
     /// Bytes of records in the answer.
@@ -68,8 +68,8 @@ impl Quotas {
         }
         let (now, mut state) = (clock.tick(), self.state());
         let spent = match answered.api {
-            ApiKey::Produce => state.ledger.spend(now, QuotaKey::ProducerByteRate, who(cx), answered.request_bytes as f64),
-            ApiKey::Fetch => state.ledger.spend(now, QuotaKey::ConsumerByteRate, who(cx), answered.records_bytes as f64),
+            Api::Produce => state.ledger.spend(now, QuotaKey::ProducerByteRate, who(cx), answered.request_bytes as f64),
+            Api::Fetch | Api::ShareFetch => state.ledger.spend(now, QuotaKey::ConsumerByteRate, who(cx), answered.records_bytes as f64),
             _ => 0,
         };
         let pause = spent.max(state.ledger.spend(now, QuotaKey::RequestPercentage, who(cx), 0.0));

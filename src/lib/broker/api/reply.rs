@@ -9,7 +9,7 @@ use tracing::Level;
 use crate::broker::telemetry::notices::CloseReason;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::os::FileSlice;
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 use crate::wire::codec::{Reader, Wire};
 use crate::wire::error::ErrorCode;
 use crate::wire::header::RequestHeader;
@@ -75,7 +75,7 @@ const REQUEST_LOG: &str = "klog::request";
 /// Completes one request: charges quotas, encodes the response, and records the request in the metrics and the request log.
 #[derive(Clone, Copy)]
 pub struct Responder {
-    pub api: ApiKey,
+    pub api: Api,
     pub version: i16,
     correlation_id: i32,
     request_bytes: usize,
@@ -85,14 +85,14 @@ pub struct Responder {
 
 impl Responder {
     /// Creates the responder for a request that has just arrived.
-    pub fn new(cx: &Context, api: ApiKey, header: &RequestHeader, request_bytes: usize) -> Responder {
+    pub fn new(cx: &Context, api: Api, header: &RequestHeader, request_bytes: usize) -> Responder {
         let metrics = metrics_of(cx).inspect(|metrics| metrics.received(api, request_bytes));
         let received_at = (metrics.is_some() || is_logged(cx)).then(Instant::now);
         Responder { received_at, ..Responder::unrecorded(api, header, request_bytes) }
     }
 
     /// Creates the responder for a forwarded request, which the node that received it records.
-    pub fn unrecorded(api: ApiKey, header: &RequestHeader, request_bytes: usize) -> Responder {
+    pub fn unrecorded(api: Api, header: &RequestHeader, request_bytes: usize) -> Responder {
         Responder { api, version: header.version, correlation_id: header.correlation_id, request_bytes, received_at: None }
     }
 

@@ -5,4 +5,5 @@ pub mod groups;
 pub mod maintenance;
 pub mod quorum;
 pub mod replication;
+pub mod share;
 pub mod txn;

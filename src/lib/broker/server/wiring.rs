@@ -12,6 +12,7 @@ use crate::broker::drivers::groups::{GroupCoordinators, GroupService};
 use crate::broker::drivers::maintenance::Maintenance;
 use crate::broker::drivers::quorum::{Controller, ControllerClient, HealthCheck, Lifecycle, Parts, Publisher, QuorumHandle};
 use crate::broker::drivers::replication::Replicator;
+use crate::broker::drivers::share::ShareService;
 use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
 use crate::broker::error::StartError;
 use crate::broker::runtime::pool::BlockingPool;
@@ -67,7 +68,9 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
         controller: controller_client.clone(),
         authorizer: authorizer.clone(),
         groups: groups.clone(),
+        share_configs: Default::default(),
     });
+    let share_service = Arc::new(ShareService::new(group_service.clone(), peers.clone()));
     let txn_service =
         Arc::new(TxnService { runtime, peers: peers.clone(), group_service: group_service.clone(), transactions: transactions.clone() });
     let is_configured = config.settings.contains_key("queued.max.request.bytes");
@@ -92,6 +95,7 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
         tasks,
         controller_client,
         group_service,
+        share_service,
         txn_service,
         flushes,
         pools: request_pools(),

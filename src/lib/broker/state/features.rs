@@ -21,6 +21,8 @@ pub const FEATURES: &[Feature] = &[
     Feature { name: "group.version", min: 0, max: 1, level: 1 },
     // Nothing here depends on it: it is what tools tell the version of a cluster by, and 30 is Kafka 4.3.
     Feature { name: "metadata.version", min: 7, max: 30, level: 30 },
+    // Share groups (KIP-932).
+    Feature { name: "share.version", min: 0, max: 1, level: 1 },
     // At level 2 clients end a transaction with another epoch, and leave adding partitions to the broker (KIP-890).
     Feature { name: "transaction.version", min: 0, max: 2, level: 2 },
 ];

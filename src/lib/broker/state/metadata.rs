@@ -145,6 +145,15 @@ impl Metadata {
         tokio::time::timeout_at(deadline, reached).await.is_ok_and(|reached| reached.is_ok())
     }
 
+    /// Waits for a request to another broker. Returns `None` as soon as that broker is fenced, because it then leads nothing.
+    pub(crate) async fn unless_fenced<T>(&self, id: BrokerId, request: impl Future<Output = T>) -> Option<T> {
+        let mut seen = self.watch();
+        tokio::select! {
+            response = request => Some(response),
+            _ = seen.wait_for(|seen| seen.image.broker(id).is_none_or(|broker| broker.fenced)) => None,
+        }
+    }
+
     /// The settings of this node, by strength.
     pub fn layers<'a>(&'a self, image: &'a ClusterImage) -> Layers<'a> {
         layers(image, self.node_id, &self.fixed)

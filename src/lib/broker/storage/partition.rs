@@ -18,8 +18,8 @@ use tokio::sync::{Notify, oneshot};
 use crate::broker::runtime::lock::poisoned;
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::telemetry::notices::Work;
-use crate::log::{AppendError, Log, LogConfig, ReadError, ReadFrom, TxnProof, ValidBatch, ValidateRules, VerificationGuard};
-use crate::partition::{AppendParams, Driver, IsrProposal, Observer, StorageEvent};
+use crate::log::{AppendError, Log, LogConfig, ReadError, ReadFrom, Span, TxnProof, ValidBatch, ValidateRules, VerificationGuard};
+use crate::partition::{AppendParams, Driver, IsrProposal, Observer, SpanParams, StorageEvent};
 use crate::replica::{Acks, Assignment, CopyAsk, IsrAnswer, Outcome, Refusal, Replica, Ticket};
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, ProducerStamp};
@@ -156,6 +156,11 @@ impl Partition {
     /// Serves a fetch. Returns a file region and copies no records.
     pub fn read(&self, ask: &ReadAsk) -> Result<ReadGot, PartitionReadError> {
         self.lock().fetch(ask)
+    }
+
+    /// Serves a share group's read. Returns a file region and copies no records.
+    pub(crate) fn read_span(&self, params: &SpanParams) -> Result<Option<Span>, PartitionReadError> {
+        self.lock().read_span(params)
     }
 
     /// Copies at least one committed batch at or after `from`; `None` at the high watermark.

@@ -15,7 +15,7 @@ use crate::client::peer::Refused;
 use crate::log::{DamageReport, FolderError};
 use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD, INCIDENTS_UNSAID_MAX};
 use crate::types::{BrokerId, Offset, TopicPartition, visible};
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 
 use super::incidents::{Incident, RateLimiter};
 
@@ -186,13 +186,13 @@ pub(crate) enum FileWork {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CloseReason {
     #[error("{} version {version} is too old (the minimum is {min}, as in Apache Kafka 4); upgrade the client library", api.name())]
-    TooOld { api: ApiKey, version: i16, min: i16 },
+    TooOld { api: Api, version: i16, min: i16 },
     #[error("the {} version is above the maximum of {max}; the client must use a version advertised by ApiVersions", api.name())]
-    TooNew { api: ApiKey, max: i16 },
-    #[error("it used an API that klog does not support or advertise, such as share groups or delegation tokens")]
+    TooNew { api: Api, max: i16 },
+    #[error("it used an API that klog does not support or advertise, such as streams groups or delegation tokens")]
     Unserved,
     #[error("malformed {} request", .0.name())]
-    Malformed(ApiKey),
+    Malformed(Api),
     #[error("it uses TLS on a listener without TLS (see ssl.keystore.location)")]
     Tls,
     #[error("it does not use TLS; set security.protocol=SSL or SASL_SSL on the client")]

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 
 /// Upper bounds of the latency buckets, in microseconds.
 pub const BUCKETS_US: [u64; 12] = [50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 100_000, 500_000, 5_000_000];
@@ -49,13 +49,13 @@ impl RequestMetrics {
     }
 
     /// Counts a request on arrival, because its client may disconnect before the response.
-    pub(crate) fn received(&self, api: ApiKey, bytes_len: usize) {
-        if api == ApiKey::Produce {
+    pub(crate) fn received(&self, api: Api, bytes_len: usize) {
+        if api == Api::Produce {
             self.produce_bytes.fetch_add(bytes_len as u64, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn completed(&self, api: ApiKey, latency_us: u64) {
+    pub(crate) fn completed(&self, api: Api, latency_us: u64) {
         let Some(histogram) = self.latencies.get(api as usize) else { return };
         histogram.total_us.fetch_add(latency_us, Ordering::Relaxed);
         let bucket = BUCKETS_US.iter().position(|end| latency_us <= *end).unwrap_or(BUCKETS_US.len());

@@ -7,7 +7,7 @@ use crate::broker::api::context::Context;
 use crate::broker::api::reply::{Close, Reply, Responder};
 use crate::broker::drivers::quorum::{DriverAsk, answer_control};
 use crate::raft::Message;
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 use crate::wire::api::k30000_raft::RaftRequest;
 use crate::wire::api::k30003_faults::FaultsResponse;
 use crate::wire::codec::{Reader, Wire};
@@ -15,28 +15,32 @@ use crate::wire::codec::{Reader, Wire};
 use super::forward;
 
 /// Whether a key is one of these.
-pub fn serves(api: ApiKey) -> bool {
-    matches!(api, ApiKey::Raft | ApiKey::Control | ApiKey::Forward | ApiKey::Faults)
+pub fn serves(api: Api) -> bool {
+    matches!(api, Api::Raft | Api::Control | Api::Forward | Api::Faults | Api::ShareState)
 }
 
 /// Starts an inter-broker request.
 pub fn begin(cx: &Arc<Context>, responder: Responder, body: Reader, out: &mut ResponseBuffer) -> Result<Reply, Close> {
     match responder.api {
-        ApiKey::Faults => {
+        Api::Faults => {
             cx.node.peers.faults().set(&responder.decode(cx, body)?);
             Ok(responder.send_unthrottled(cx, &FaultsResponse {}, &[], out))
         }
-        ApiKey::Raft => receive(cx, responder.decode(cx, body)?).map(|()| Reply::Done),
-        ApiKey::Control => {
+        Api::Raft => receive(cx, responder.decode(cx, body)?).map(|()| Reply::Done),
+        Api::Control => {
             let (peer, request, cx) = (cx.peer.ok_or(Close)?, responder.decode(cx, body)?, cx.clone());
             Ok(Reply::Pending(Box::pin(async move {
                 let response = answer_control(&cx.node.controller_client, peer, request).await.ok_or(Close)?;
                 Ok(encode(&cx, responder, &response))
             })))
         }
-        ApiKey::Forward => {
+        Api::Forward => {
             let (request, cx) = (responder.decode(cx, body)?, cx.clone());
             Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &forward::answer(&cx, request).await)) })))
+        }
+        Api::ShareState => {
+            let (request, cx) = (responder.decode(cx, body)?, cx.clone());
+            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &cx.node.share_service.handle(request).await)) })))
         }
         _ => Err(Close),
     }

@@ -551,7 +551,7 @@ fn partition_answer(version: i16, index: i32, part: Part, records_of: &mut impl 
 }
 
 /// A copy of few records that lie in memory; all others are left to the connection, which waits for the disk without holding anybody up.
-fn partition_answer_records(slice: &FileSlice, slices: &mut Vec<FileSlice>, copied: &mut usize) -> std::io::Result<Records> {
+pub(super) fn partition_answer_records(slice: &FileSlice, slices: &mut Vec<FileSlice>, copied: &mut usize) -> std::io::Result<Records> {
     let bytes_len = slice.bytes_len;
     if bytes_len < SENDFILE_BYTES_MIN
         && *copied < COPIED_BYTES_MAX

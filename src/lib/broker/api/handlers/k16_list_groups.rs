@@ -13,6 +13,8 @@ use crate::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, R
 const CLASSIC: &str = "classic";
 /// Its word for groups to which the coordinator assigns.
 const CONSUMER: &str = "consumer";
+/// The group type and protocol type of share groups.
+const SHARE: &str = "share";
 
 /// Lists the groups of the states and types asked for, or all of them. Neither filter cares for upper and lower case.
 pub async fn handle(cx: &Context, _version: i16, request: ListGroupsRequest) -> ListGroupsResponse {
@@ -20,13 +22,19 @@ pub async fn handle(cx: &Context, _version: i16, request: ListGroupsRequest) -> 
     let (types, states) = (lower(&request.types_filter), lower(&request.states_filter));
     let is_wanted = |wanted: &BTreeSet<String>, word: &str| wanted.is_empty() || wanted.contains(&word.to_ascii_lowercase());
     let sees_all = cx.has_right(AclOperation::Describe, On::Cluster);
-    let may_see = |one: &Listed| sees_all || cx.has_right(AclOperation::Describe, On::Group(&one.group));
-    let found = cx.node.group_service.read_groups(|groups| {
-        let wanted = groups.list().filter(|one| is_wanted(&types, kind(one)) && is_wanted(&states, one.state.name()) && may_see(one));
-        wanted.map(group).collect::<Vec<_>>()
+    let is_listed = |id: &str, kind: &str, state: &str| {
+        is_wanted(&types, kind) && is_wanted(&states, state) && (sees_all || cx.has_right(AclOperation::Describe, On::Group(id)))
+    };
+    let mut groups = Vec::new();
+    let read = cx.node.group_service.read_all_groups(|consumer_groups, share_groups| {
+        groups.extend(consumer_groups.list().filter(|one| is_listed(&one.group, kind(one), one.state.name())).map(group));
+        for (id, group) in share_groups.iter().filter(|(id, group)| is_listed(id, SHARE, group.state())) {
+            let [group_id, protocol_type, group_state, group_type] = [id.as_str(), SHARE, group.state(), SHARE].map(str::to_owned);
+            groups.push(ResponseGroup { group_id, protocol_type, group_state, group_type });
+        }
     });
-    match found.await {
-        Ok(groups) => ListGroupsResponse { groups: groups.into_iter().flatten().collect(), ..ListGroupsResponse::default() },
+    match read.await {
+        Ok(()) => ListGroupsResponse { groups, ..ListGroupsResponse::default() },
         Err(unavailable) => ListGroupsResponse { error_code: to_wire::unavailable(unavailable).code(), ..ListGroupsResponse::default() },
     }
 }

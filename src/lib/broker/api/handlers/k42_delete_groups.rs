@@ -4,7 +4,9 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::On;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
+use crate::group::GroupError;
 use crate::wire::api::k42_delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse, ResponseResult};
+use crate::wire::error::ErrorCode;
 
 use super::groups::{code_of, delete};
 use super::once;
@@ -16,6 +18,10 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteGroupsRequest) -
         let error_code = match cx.may(AclOperation::Delete, On::Group(&group_id)) {
             Err(code) => code.code(),
             Ok(()) => match delete(cx, &group_id).await {
+                Ok(Err(GroupError::GroupNotFound)) if !group_id.is_empty() => {
+                    let deleted = cx.node.group_service.with_share_groups(&group_id, |groups, env| groups.delete(env, &group_id)).await;
+                    deleted.map_or_else(to_wire::share, |()| ErrorCode::None).code()
+                }
                 Ok(result) => code_of(&result),
                 Err(unavailable) => to_wire::unavailable(unavailable).code(),
             },

@@ -6,6 +6,7 @@
 //! there at once never leaves the task that asked; any other comes through a channel when somebody else's step gives it.
 
 mod coordinator;
+pub mod gathered;
 mod own_log;
 
 use std::collections::BTreeMap;

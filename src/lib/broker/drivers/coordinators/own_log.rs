@@ -61,6 +61,11 @@ impl OwnLog {
         self.leader_epoch
     }
 
+    /// The log end offset, unless the partition is offline.
+    pub fn end(&self) -> Option<Offset> {
+        self.partition.with_log(|log| log.end())
+    }
+
     /// Whether it is this partition in this leadership.
     pub fn is_over(&self, partition: &Arc<Partition>, leader_epoch: LeaderEpoch) -> bool {
         Arc::ptr_eq(&self.partition, partition) && self.leader_epoch == leader_epoch
@@ -199,7 +204,7 @@ impl OwnLog {
     }
 
     /// Waits for the disk and for the other replicas, not longer than an operator allows.
-    async fn committed(&self, runtime: &CoordinatorRuntime, written: Written) -> Result<(), NotStored> {
+    pub async fn committed(&self, runtime: &CoordinatorRuntime, written: &Written) -> Result<(), NotStored> {
         let deadline = runtime.clock.tick().plus_ms(runtime.metadata.config().offsets_commit_timeout_ms);
         let end = written.end();
         if written.needs_flush && !runtime.flushes.begin(&self.partition, end, runtime.clock.wall()).succeeds().await {
@@ -216,7 +221,7 @@ impl OwnLog {
     /// came to that under this leadership: what stands in the log comes to count also where the node was cut off meanwhile.
     pub async fn committed_at_last(&self, runtime: &CoordinatorRuntime, written: Written, late: impl FnOnce(NotStored)) -> bool {
         let end = written.end();
-        let Err(why) = self.committed(runtime, written).await else { return true };
+        let Err(why) = self.committed(runtime, &written).await else { return true };
         late(why);
         if why == NotStored::Storage {
             // The high watermark knows nothing of a flush that failed, and the log takes nothing that would say otherwise.

@@ -16,14 +16,18 @@ use crate::broker::telemetry::changes::log_rebalances;
 use crate::broker::telemetry::incidents::Incident;
 use crate::group::{AppendFailure, AppendId, ClusterView, Effect, Event, Groups, Now, Record, Reply, Ticket};
 use crate::log::{AppendError, EndTxn, TxnProof, ValidBatch};
+use crate::share::ShareGroups;
 use crate::types::{Clock as _, Tick};
 use crate::wire::records::ProducerStamp;
 
-use super::{GroupService, replay, rules};
+use super::{GroupService, replay, rules, share};
 
 /// The groups of one partition.
 pub struct Core {
     pub(super) groups: Groups,
+    pub(super) share: ShareGroups,
+    /// The latest append of share group records, until it is known to be committed.
+    pub(super) last_share_append: Option<Arc<Written>>,
     /// What they were last told of the cluster.
     cluster: Arc<ClusterView>,
     /// When the log was read. Earlier coordinators knew of no topic that was made later.
@@ -96,19 +100,23 @@ impl CoordinatorService for GroupService {
     }
 
     fn load(&self, log: &OwnLog) -> Option<(Core, ())> {
-        let mut groups = replay::groups_in(log, self, Arc::new(rules(&self.runtime.metadata.config())))?;
+        let (mut groups, mut share) = replay::groups_in(log, self, Arc::new(rules(&self.runtime.metadata.config())))?;
         let mut effects = Vec::new();
         let now = self.now();
         groups.replayed(now, self.groups.view.of(self), &mut effects);
         assert!(effects.is_empty(), "nobody has asked for anything yet");
+        share.replayed(now.tick);
         let clock = Stopwatch { read_at: now.tick, ..Stopwatch::default() };
-        Some((Core { groups, cluster: Arc::default(), loaded_at: Instant::now(), is_swept: false, clock }, ()))
+        Some((
+            Core { groups, share, last_share_append: None, cluster: Arc::default(), loaded_at: Instant::now(), is_swept: false, clock },
+            (),
+        ))
     }
 
     fn go_on(_: &Arc<Coordinator<GroupService>>, _: &Arc<GroupService>, (): ()) {}
 
     fn next_deadline(core: &Core) -> Option<Tick> {
-        core.clock.shows_at(core.groups.next_deadline()?)
+        core.clock.shows_at(core.groups.next_deadline().into_iter().chain(core.share.next_deadline()).min()?)
     }
 }
 
@@ -124,7 +132,8 @@ impl Coordinator<GroupService> {
         let receiver = {
             let mut state = self.lock()?;
             let ticket = state.ticket();
-            match self.steps(service, &mut state, event(ticket), Some((ticket, within))) {
+            let event = event(ticket);
+            match share::id_conflict(&state.core, &event).or_else(|| self.steps(service, &mut state, event, Some((ticket, within)))) {
                 Some(reply) => return Ok(reply),
                 None => state.wait(ticket),
             }
@@ -147,7 +156,7 @@ impl Coordinator<GroupService> {
         }
     }
 
-    fn now(&self, service: &GroupService, core: &mut Core) -> Now {
+    pub(super) fn now(&self, service: &GroupService, core: &mut Core) -> Now {
         let (now, is_present) = (service.now(), self.log.is_present());
         // Topics may be deleted meanwhile.
         core.is_swept &= is_present;
@@ -173,6 +182,7 @@ impl Coordinator<GroupService> {
             state.core.is_swept = true;
             // Commits are checked against the table, which is ahead of the image.
             let table = service.runtime.partitions.table();
+            self.delete_share_topics(service, &mut state.core, &|id| table.topic_by_id(id).is_none());
             let gone = state.core.groups.topics_committed().into_iter().filter(|(_, id)| table.topic_by_id(*id).is_none());
             let gone: Vec<_> = gone.map(|(topic, id)| (topic.clone(), id)).collect();
             if !gone.is_empty() {

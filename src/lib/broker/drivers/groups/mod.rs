@@ -2,8 +2,10 @@
 
 mod coordinator;
 mod replay;
+mod share;
 mod view;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::access::Authorizer;
@@ -36,6 +38,7 @@ pub struct GroupService {
     pub controller: ControllerClient,
     pub authorizer: Option<Authorizer>,
     pub groups: GroupCoordinators,
+    pub share_configs: share::ShareConfigs,
 }
 
 impl GroupService {
@@ -124,6 +127,7 @@ impl GroupService {
                 coordinator.look_at_clock(&self);
                 if coordinator.next_deadline().is_some_and(|at| at <= now) {
                     coordinator.drive(&self, Event::TimePassed);
+                    coordinator.expire_share_members(&self);
                 }
                 if look_for_expired <= now {
                     coordinator.drive(&self, Event::ExpireOffsets);
@@ -146,9 +150,13 @@ impl GroupService {
 
     /// Has the offsets in these topics forgotten. Each node does so for the groups that it coordinates.
     async fn forget_offsets_in(self: Arc<Self>, topics: Vec<(TopicName, TopicId)>) {
+        let ids: BTreeSet<TopicId> = topics.iter().map(|(_, id)| *id).collect();
         for coordinator in self.groups.coordinators.here(&self) {
             if coordinator.loaded().await.is_ok() {
                 coordinator.drive(&self, Event::TopicsGone(topics.clone()));
+                if let Ok(mut state) = coordinator.lock() {
+                    coordinator.delete_share_topics(&self, &mut state.core, &|id| ids.contains(&id));
+                }
                 // Each may have written tens of thousands of tombstones.
                 tokio::task::yield_now().await;
             }

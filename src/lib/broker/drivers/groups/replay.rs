@@ -6,17 +6,22 @@ use bytes::Bytes;
 
 use crate::broker::drivers::coordinators::OwnLog;
 use crate::group::{EndTransaction, GroupRules, Groups, Record};
+use crate::share::ShareGroups;
 use crate::types::WallMs;
 use crate::wire::codec::DecodeError;
 use crate::wire::records::{BatchHeader, ControlType};
+use crate::wire::share_records::ShareRecord;
 
 use super::GroupService;
 
 /// The groups that the log's records tell of, with the offsets of transactions that are open still; none if it cannot be read to its end. Blocks.
-pub(super) fn groups_in(log: &OwnLog, service: &GroupService, rules: Arc<GroupRules>) -> Option<Groups> {
-    let mut groups = Groups::new(rules);
-    log.replay(&service.runtime, |batch, key, value| replay(&mut groups, batch, key, value))?;
-    Some(groups)
+pub(super) fn groups_in(log: &OwnLog, service: &GroupService, rules: Arc<GroupRules>) -> Option<(Groups, ShareGroups)> {
+    let (mut groups, mut share) = (Groups::new(rules), ShareGroups::new(log.end()?.get()));
+    log.replay(&service.runtime, |batch, key, value| match replay(&mut groups, batch, key, value)? {
+        None => Ok(ShareRecord::decode(key, value)?.map(|record| share.apply(record))),
+        known => Ok(known),
+    })?;
+    Some((groups, share))
 }
 
 fn replay(groups: &mut Groups, batch: &BatchHeader, key: &Bytes, value: Option<&Bytes>) -> Result<Option<()>, DecodeError> {

@@ -3,7 +3,6 @@
 
 mod add_partitions;
 mod coordinator;
-mod gathered;
 mod send_markers;
 mod verify;
 mod write_markers;
@@ -22,9 +21,9 @@ use crate::wire::api::Request;
 use crate::wire::api::k24_add_partitions_to_txn::{RequestTransaction, ResponseResultsByTransaction};
 use crate::wire::api::k27_write_txn_markers::{RequestMarker, ResponseMarker};
 
+use super::coordinators::gathered::Gathered;
 use super::coordinators::{CoordinatorRuntime, Coordinators};
 use super::groups::GroupService;
-use gathered::Gathered;
 
 pub use add_partitions::{InTxn, partitions_of, producer_of};
 pub use verify::unverified;
@@ -75,11 +74,8 @@ impl TxnService {
 
     /// Asks another node about what it leads. `None` without an answer in time, and as soon as that node is fenced: others lead by then.
     async fn ask_leader<R: Request>(&self, to: BrokerId, lane: Lane, version: i16, request: &R) -> Option<R::Response> {
-        let mut seen = self.runtime.metadata.watch();
-        tokio::select! {
-            answer = tokio::time::timeout(ANSWER_MAX, self.peers.call(to, lane, version, request)) => answer.ok()?.ok(),
-            _ = seen.wait_for(|seen| seen.image.broker(to).is_none_or(|broker| broker.fenced)) => None,
-        }
+        let call = tokio::time::timeout(ANSWER_MAX, self.peers.call(to, lane, version, request));
+        self.runtime.metadata.unless_fenced(to, call).await?.ok()?.ok()
     }
 
     /// The node that coordinates a transactional id, as far as this one knows.

@@ -21,7 +21,7 @@ use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::CloseReason;
 use crate::client::LoginMechanism;
 use crate::types::limits;
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 use crate::wire::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use crate::wire::api::k36_sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use crate::wire::codec::{Reader, Wire};
@@ -115,13 +115,13 @@ impl Visitor<'_> {
     async fn request(&mut self, chosen: Option<Chosen>, frame: Bytes) -> Result<Option<String>, Close> {
         let mut body = Reader::of_client(frame.clone());
         let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
-        let (api, version) = (ApiKey::try_from(header.key).map_err(|_| Close)?, header.version);
+        let (api, version) = (Api::try_from(header.key).map_err(|_| Close)?, header.version);
         let cx = Context { client_id: header.client_id.as_deref().unwrap_or_default().into(), ..Context::clone(&self.cx) };
         let request_bytes = frame.len();
         let responder = || Responder::new(&cx, api, &header, request_bytes);
         let answers = self.outbox.answers();
         match (api, chosen) {
-            (ApiKey::ApiVersions, chosen) => {
+            (Api::ApiVersions, chosen) => {
                 self.chosen = chosen;
                 match dispatch::begin(&mut self.cx, frame, answers, &mut WriteCoalescer::default())? {
                     Reply::Done => (),
@@ -131,7 +131,7 @@ impl Visitor<'_> {
                 self.send().await?;
                 Ok(None)
             }
-            (ApiKey::SaslHandshake, None | Some(Chosen { stage: Stage::Password(_) | Stage::Token, .. })) => {
+            (Api::SaslHandshake, None | Some(Chosen { stage: Stage::Password(_) | Stage::Token, .. })) => {
                 let encoding = api.checked_version(version).map_err(|_| Close)?;
                 let request = SaslHandshakeRequest::get(encoding, &mut body).map_err(|_| Close)?;
                 let offered = &self.cx.listener.sasl;
@@ -151,7 +151,7 @@ impl Visitor<'_> {
                 self.chosen = Some(Chosen { stage, mechanism, bare: version == 0 });
                 Ok(None)
             }
-            (ApiKey::SaslAuthenticate, Some(chosen)) => {
+            (Api::SaslAuthenticate, Some(chosen)) => {
                 let encoding = api.checked_version(version).map_err(|_| Close)?;
                 let request = SaslAuthenticateRequest::get(encoding, &mut body).map_err(|_| Close)?;
                 let (mechanism, responder) = (chosen.mechanism, responder());

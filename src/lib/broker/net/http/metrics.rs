@@ -12,7 +12,7 @@ use crate::broker::telemetry::requests::{BUCKETS_US, RequestMetrics};
 use crate::group::{Committed, Listed};
 use crate::log::{Log, RepairStage};
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
-use crate::wire::api::ApiKey;
+use crate::wire::api::Api;
 
 /// All of it.
 pub fn page(node: &Arc<Node>) -> String {
@@ -210,7 +210,7 @@ fn requests(meter: &RequestMetrics, page: &mut Page) {
     for (key, requests) in (0_i16..).zip(&meter.latencies) {
         let counts: Vec<u64> = requests.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
         let total: u64 = counts.iter().sum();
-        let Some(api) = ApiKey::try_from(key).ok().filter(|_| 0 < total) else { continue };
+        let Some(api) = Api::try_from(key).ok().filter(|_| 0 < total) else { continue };
         let labels = format!("request=\"{}\"", api.name());
         let mut upto = 0;
         for (end_us, count) in BUCKETS_US.iter().zip(&counts) {

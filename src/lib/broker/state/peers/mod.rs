@@ -22,8 +22,8 @@ use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::supervisor::spawn_isolated;
 use crate::client::peer::{Door, Gate, Lane, PeerConnection, PeerError, Refused, Secret, connect_to};
 use crate::types::{BrokerId, Uuid};
-use crate::wire::api::Request;
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
+use crate::wire::api::{Api, ApiRequest, Request};
 
 /// How long a new connection may take where somebody waits for it, and the node may not be there.
 const DIAL_MAX: Duration = Duration::from_secs(3);
@@ -69,7 +69,7 @@ pub struct Peers {
     callers: watch::Sender<Vec<Calling>>,
     referred: watch::Sender<Option<(BrokerId, String)>>,
     known: Mutex<BTreeMap<BrokerId, Known>>,
-    links: Mutex<BTreeMap<(BrokerId, Lane), Arc<Link>>>,
+    links: Mutex<BTreeMap<LinkKey, Arc<Link>>>,
     reach: watch::Sender<Reach>,
     faults: Faults,
     pub(crate) security: PeerSecurity,
@@ -98,6 +98,9 @@ struct Known {
 struct Link {
     open: tokio::sync::Mutex<Option<Arc<PeerConnection>>>,
 }
+
+/// The peer, the lane, and the API if the connection is dedicated to one.
+type LinkKey = (BrokerId, Lane, Option<Api>);
 
 impl Peers {
     /// A node without others, or one of those who share `secret`. `incarnation` names this process among all that were this node.
@@ -196,7 +199,7 @@ impl Peers {
     /// A node that left the cluster is not called any more.
     pub fn forget(&self, id: BrokerId) {
         self.known().remove(&id);
-        self.links.locked().retain(|(peer, _), _| *peer != id);
+        self.links.locked().retain(|(peer, ..), _| *peer != id);
         self.set_reach(|reach| reach.connected.remove(&id) | reach.dead.remove(&id));
     }
 
@@ -243,7 +246,7 @@ impl Peers {
     }
 
     fn link(&self, to: BrokerId, lane: Lane) -> Arc<Link> {
-        self.links.locked().entry((to, lane)).or_default().clone()
+        self.links.locked().entry((to, lane, None)).or_default().clone()
     }
 
     /// Asks a node something and waits for its answer, for ever if it is paused: the caller has the deadline. Connects where there is no
@@ -252,8 +255,18 @@ impl Peers {
         self.connection(to, lane).await?.call(version, request).await
     }
 
+    /// Like [`Peers::call`], on a connection that only this API uses. An older node closes it if it does not know the API, and no other
+    /// request is affected.
+    pub(crate) async fn call_dedicated<R: ApiRequest>(&self, to: BrokerId, version: i16, request: &R) -> Result<R::Response, PeerError> {
+        let link = self.links.locked().entry((to, Lane::Forward, Some(R::API))).or_default().clone();
+        self.connect(link, to, Lane::Forward).await?.call(version, request).await
+    }
+
     async fn connection(&self, to: BrokerId, lane: Lane) -> Result<Arc<PeerConnection>, PeerError> {
-        let link = self.link(to, lane);
+        self.connect(self.link(to, lane), to, lane).await
+    }
+
+    async fn connect(&self, link: Arc<Link>, to: BrokerId, lane: Lane) -> Result<Arc<PeerConnection>, PeerError> {
         let mut open = link.open.lock().await;
         if let Some(connection) = open.as_ref().filter(|connection| !connection.has_ended()) {
             return Ok(connection.clone());
@@ -386,7 +399,7 @@ impl Peers {
         if let Some(known) = self.known().get_mut(&id) {
             known.moved_to = moved_to;
         }
-        self.links.locked().retain(|(peer, lane), _| *peer != id || *lane == Lane::Raft);
+        self.links.locked().retain(|(peer, lane, _), _| *peer != id || *lane == Lane::Raft);
     }
 
     /// Until a node answers where it is known to be, or is forgotten: the caller may have been a second process with its number.

@@ -15,7 +15,7 @@ use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic};
 use crate::wire::api::k33_alter_configs::AlterConfigsRequest;
 use crate::wire::api::k37_create_partitions::CreatePartitionsRequest;
 use crate::wire::api::k44_incremental_alter_configs::IncrementalAlterConfigsRequest;
-use crate::wire::api::{ApiKey, Request};
+use crate::wire::api::{Api, ApiRequest};
 use crate::wire::codec::Reader;
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
 
@@ -39,32 +39,32 @@ pub fn screen(cx: &Context, responder: Responder, frame: &Bytes) -> Result<Scree
     };
     match responder.api {
         _ if cx.inside || cx.node.authorizer.is_none() => all(true),
-        ApiKey::CreateTopics if on_cluster(Create) => all(true),
-        ApiKey::CreateTopics => {
+        Api::CreateTopics if on_cluster(Create) => all(true),
+        Api::CreateTopics => {
             split(frame, |r: &mut CreateTopicsRequest| &mut r.topics, |topic| cx.has_right(Create, On::Topic(&topic.name)))
         }
-        ApiKey::DeleteTopics if on_cluster(Delete) => all(true),
-        ApiKey::DeleteTopics if responder.version < 6 => split(frame, |r: &mut DeleteTopicsRequest| &mut r.topic_names, may_delete_named),
-        ApiKey::DeleteTopics => split(frame, |r: &mut DeleteTopicsRequest| &mut r.topics, may_delete_topic),
-        ApiKey::CreatePartitions => {
+        Api::DeleteTopics if on_cluster(Delete) => all(true),
+        Api::DeleteTopics if responder.version < 6 => split(frame, |r: &mut DeleteTopicsRequest| &mut r.topic_names, may_delete_named),
+        Api::DeleteTopics => split(frame, |r: &mut DeleteTopicsRequest| &mut r.topics, may_delete_topic),
+        Api::CreatePartitions => {
             split(frame, |r: &mut CreatePartitionsRequest| &mut r.topics, |topic| cx.has_right(Alter, On::Topic(&topic.name)))
         }
-        ApiKey::AlterConfigs => {
+        Api::AlterConfigs => {
             split(frame, |r: &mut AlterConfigsRequest| &mut r.resources, |r| may_configure(r.resource_type, &r.resource_name))
         }
-        ApiKey::IncrementalAlterConfigs => {
+        Api::IncrementalAlterConfigs => {
             split(frame, |r: &mut IncrementalAlterConfigsRequest| &mut r.resources, |r| may_configure(r.resource_type, &r.resource_name))
         }
-        ApiKey::AlterClientQuotas => all(on_cluster(AlterConfigs)),
-        ApiKey::ListPartitionReassignments | ApiKey::DescribeQuorum => all(on_cluster(Describe)),
+        Api::AlterClientQuotas => all(on_cluster(AlterConfigs)),
+        Api::ListPartitionReassignments | Api::DescribeQuorum => all(on_cluster(Describe)),
         _ => all(on_cluster(Alter)),
     }
 }
 
-fn split<R: Request, T>(frame: &Bytes, items: fn(&mut R) -> &mut Vec<T>, is_allowed: impl Fn(&T) -> bool) -> Result<Screened, Close> {
+fn split<R: ApiRequest, T>(frame: &Bytes, items: fn(&mut R) -> &mut Vec<T>, is_allowed: impl Fn(&T) -> bool) -> Result<Screened, Close> {
     let mut body = Reader::of_client(frame.clone());
     let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
-    let mut request = R::get(R::KEY.version(header.version), &mut body).map_err(|_| Close)?;
+    let mut request = R::get(R::API.version(header.version), &mut body).map_err(|_| Close)?;
     let (allowed, denied): (Vec<T>, Vec<T>) = items(&mut request).drain(..).partition(is_allowed);
     if denied.is_empty() {
         return Ok(Screened { allowed: Some(frame.clone()), denied: None });
@@ -80,17 +80,17 @@ fn split<R: Request, T>(frame: &Bytes, items: fn(&mut R) -> &mut Vec<T>, is_allo
 pub fn merge(cx: &Context, responder: Responder, allowed: ResponseBuffer, denied: Option<ResponseBuffer>) -> Result<ResponseBuffer, Close> {
     let version = responder.version;
     match responder.api {
-        ApiKey::CreateTopics if cx.node.authorizer.is_some() => combine::<CreateTopicsRequest>(version, allowed, denied, |all, denied| {
+        Api::CreateTopics if cx.node.authorizer.is_some() => combine::<CreateTopicsRequest>(version, allowed, denied, |all, denied| {
             let hidden =
                 all.topics.iter_mut().filter(|topic| topic.error_code == 0 && !cx.has_right(DescribeConfigs, On::Topic(&topic.name)));
             hidden.for_each(|topic| *topic = k19_create_topics::without_configs(topic.name.clone(), topic.topic_id));
             all.topics.extend(denied.topics);
         }),
         _ if denied.is_none() => Ok(allowed),
-        ApiKey::DeleteTopics => combine::<DeleteTopicsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses)),
-        ApiKey::CreatePartitions => combine::<CreatePartitionsRequest>(version, allowed, denied, |all, r| all.results.extend(r.results)),
-        ApiKey::AlterConfigs => combine::<AlterConfigsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses)),
-        ApiKey::IncrementalAlterConfigs => {
+        Api::DeleteTopics => combine::<DeleteTopicsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses)),
+        Api::CreatePartitions => combine::<CreatePartitionsRequest>(version, allowed, denied, |all, r| all.results.extend(r.results)),
+        Api::AlterConfigs => combine::<AlterConfigsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses)),
+        Api::IncrementalAlterConfigs => {
             combine::<IncrementalAlterConfigsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses))
         }
         // No other request is split.
@@ -98,7 +98,7 @@ pub fn merge(cx: &Context, responder: Responder, allowed: ResponseBuffer, denied
     }
 }
 
-fn combine<R: Request>(
+fn combine<R: ApiRequest>(
     version: i16,
     allowed: ResponseBuffer,
     denied: Option<ResponseBuffer>,
@@ -109,6 +109,6 @@ fn combine<R: Request>(
     let decode = |encoded: ResponseBuffer| decode_response::<R>(version, encoded.into_frame()).map_err(|_| Close);
     let (correlation_id, mut response) = decode(allowed)?;
     extend(&mut response, denied.map(decode).transpose()?.unwrap_or_default().1);
-    out.put(R::KEY, version, correlation_id, &response, &[]);
+    out.put(R::API, version, correlation_id, &response, &[]);
     Ok(out)
 }

@@ -1,0 +1,26 @@
+//! Key 76, ShareGroupHeartbeat: a member joins, stays in or leaves a share group, and learns its assignment.
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::share::Heartbeat;
+use crate::wire::api::k76_share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+
+use super::share::Failure;
+
+pub async fn handle(cx: &Context, _version: i16, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
+    let failed = |failure: Failure| ShareGroupHeartbeatResponse {
+        error_code: failure.code(),
+        error_message: failure.message(),
+        ..Default::default()
+    };
+    heartbeat(cx, request).await.unwrap_or_else(failed)
+}
+
+async fn heartbeat(cx: &Context, request: ShareGroupHeartbeatRequest) -> Result<ShareGroupHeartbeatResponse, Failure> {
+    let group = request.group_id.clone();
+    cx.may(AclOperation::Read, On::Group(&group))?;
+    request.subscribed_topic_names.iter().flatten().try_for_each(|topic| cx.may(AclOperation::Describe, On::Topic(topic)))?;
+    let heartbeat = Heartbeat { request, client_id: &cx.client_id, client_host: &cx.client_host };
+    Ok(cx.node.group_service.with_share_groups(&group, |groups, env| groups.heartbeat(env, heartbeat)).await?)
+}

@@ -1,0 +1,68 @@
+//! Key 90, DescribeShareGroupOffsets: the start offset and lag of share-partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::access::AclOperation;
+use crate::broker::api::authorization::On;
+use crate::broker::api::context::Context;
+use crate::share::{PartitionId, ShareGroup, lag};
+use crate::types::TopicId;
+use crate::wire::api::k90_describe_share_group_offsets::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup, RequestTopic, ResponseGroup, ResponsePartition,
+    ResponseTopic,
+};
+use crate::wire::share_records::StateValue;
+
+use super::once;
+use super::share::{Failure, by_topic};
+
+pub async fn handle(cx: &Context, _version: i16, request: DescribeShareGroupOffsetsRequest) -> DescribeShareGroupOffsetsResponse {
+    let mut groups = Vec::new();
+    for RequestGroup { group_id, topics } in once(request.groups, |group| group.group_id.clone()) {
+        groups.push(match describe(cx, &group_id, topics).await {
+            Ok(topics) => ResponseGroup { group_id, topics, ..Default::default() },
+            Err(failure) => ResponseGroup { group_id, topics: Vec::new(), error_code: failure.code(), error_message: failure.message() },
+        });
+    }
+    DescribeShareGroupOffsetsResponse { groups, ..Default::default() }
+}
+
+/// An unknown group, topic or partition has no start offset, which is not an error. Lag is unknown while a partition has no leader.
+async fn describe(cx: &Context, id: &str, topics: Option<Vec<RequestTopic>>) -> Result<Vec<ResponseTopic>, Failure> {
+    cx.may(AclOperation::Describe, On::Group(id))?;
+    let states = cx.node.group_service.with_share_groups(id, |groups, _| Ok(groups.get(id).map(states_of).unwrap_or_default())).await?;
+    let image = cx.node.image();
+    let topics = topics.unwrap_or_else(|| {
+        let named = |(topic_id, partitions)| Some(RequestTopic { topic_name: image.topic_by_id(topic_id)?.name.to_string(), partitions });
+        let all = by_topic(states.keys().copied()).filter_map(named);
+        all.filter(|topic| cx.has_right(AclOperation::Describe, On::Topic(&topic.topic_name))).collect()
+    });
+    let requested: BTreeSet<TopicId> = topics.iter().filter_map(|topic| Some(image.topic(&topic.topic_name)?.id)).collect();
+    let ends = cx.node.share_service.end_offsets(states.keys().copied().filter(|(topic, _)| requested.contains(topic)).collect()).await;
+    let describe_topic = |RequestTopic { topic_name, partitions }| {
+        let denied = cx.may(AclOperation::Describe, On::Topic(&topic_name)).err();
+        let topic_id = image.topic(&topic_name).filter(|_| denied.is_none()).map_or(TopicId::ZERO, |topic| topic.id);
+        let partitions = once(partitions, i32::clone).map(|index| {
+            let stored = states.get(&(topic_id, index));
+            ResponsePartition {
+                partition_index: index,
+                start_offset: stored.map_or(-1, |stored| stored.state.start_offset),
+                leader_epoch: stored.map_or(0, |stored| stored.leader_epoch),
+                lag: stored.zip(ends.get(&(topic_id, index))).and_then(|(stored, end)| lag(&stored.state, *end)).unwrap_or(-1),
+                error_code: denied.map_or(0, |code| code.code()),
+                error_message: None,
+            }
+        });
+        ResponseTopic { topic_name, topic_id, partitions: partitions.collect() }
+    };
+    Ok(topics.into_iter().map(describe_topic).collect())
+}
+
+/// Returns the stored states, and an empty one for each assigned partition that no member has fetched from.
+fn states_of(group: &ShareGroup) -> BTreeMap<PartitionId, StateValue> {
+    let mut states = group.partitions.clone();
+    for topic in group.members.values().flat_map(|member| &member.assignment.assigned_partitions) {
+        topic.partitions.iter().for_each(|index| _ = states.entry((topic.topic_id, *index)).or_default());
+    }
+    states
+}

@@ -1,0 +1,160 @@
+//! Runs the share groups of a group coordinator: appends their records, and delays results until those are committed.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use crate::broker::drivers::coordinators::{Coordinator, CoordinatorService as _, NotStored, OwnLog, Stored, batch_of};
+use crate::broker::error::Unavailable;
+use crate::broker::runtime::lock::MutexExt as _;
+use crate::broker::storage::partition::Written;
+use crate::broker::telemetry::incidents::Incident;
+use crate::config::Settings;
+use crate::config::share::ShareConfig;
+use crate::controller::Resource;
+use crate::group::{Event, Expulsion, GroupError, Groups, JoinRefused, Reply};
+use crate::share::{Environment, ShareError, ShareGroups};
+use crate::types::{Clock as _, Tick, TopicId};
+use crate::wire::share_records::ShareRecord;
+
+use super::GroupService;
+use super::coordinator::Core;
+
+/// Parsed configs by their overrides, and the metadata index at which they were read.
+#[derive(Default)]
+pub struct ShareConfigs(Mutex<(u64, BTreeMap<Settings, ShareConfig>)>);
+
+impl GroupService {
+    /// Returns the current config of a share group.
+    pub fn share_config(&self, group: &str) -> ShareConfig {
+        let metadata = &self.runtime.metadata;
+        let (applied, image) = (metadata.applied(), metadata.image());
+        let own = image.settings(&Resource::Group(group.to_owned()));
+        let (read_at, configs) = &mut *self.share_configs.0.locked();
+        if std::mem::replace(read_at, applied) != applied {
+            configs.clear();
+        }
+        configs.get(own).copied().unwrap_or_else(|| *configs.entry(own.clone()).or_insert(ShareConfig::read(&metadata.layers(&image), own)))
+    }
+
+    /// Runs `step` at the coordinator of `group`, and waits until all state that it may have seen is committed.
+    pub async fn with_share_groups<R>(
+        self: &Arc<Self>,
+        group: &str,
+        step: impl FnOnce(&mut ShareGroups, &mut dyn Environment) -> Result<R, ShareError>,
+    ) -> Result<R, ShareError> {
+        let coordinator = self.groups.coordinators.of_key(self, group)?;
+        coordinator.loaded().await?;
+        let (result, uncommitted) = {
+            let core = &mut coordinator.lock()?.core;
+            (coordinator.share_step(self, core, step)?, core.last_share_append.clone())
+        };
+        if let Some(written) = uncommitted {
+            coordinator.log.committed(&self.runtime, &written).await?;
+            if let Ok(mut state) = coordinator.lock() {
+                state.core.last_share_append.take_if(|last| Arc::ptr_eq(last, &written));
+            }
+        }
+        Ok(result)
+    }
+
+    /// Reads the consumer groups and share groups of every coordinator on this node.
+    pub async fn read_all_groups(self: &Arc<Self>, mut read: impl FnMut(&Groups, &ShareGroups)) -> Result<(), Unavailable> {
+        for coordinator in self.groups.coordinators.here(self) {
+            coordinator.read(|core| read(&core.groups, &core.share)).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Coordinator<GroupService> {
+    pub(super) fn expire_share_members(&self, service: &GroupService) {
+        let Ok(mut state) = self.lock() else { return };
+        for key in self.share_step(service, &mut state.core, |groups, env| groups.expire_members(env)) {
+            let incident = Incident::Expelled { group: key.group_id.into(), member: key.member_id, why: Expulsion::Silent };
+            service.runtime.partitions.notices().log_incident(&incident);
+        }
+    }
+
+    pub(super) fn delete_share_topics(&self, service: &GroupService, core: &mut Core, is_deleted: &dyn Fn(TopicId) -> bool) {
+        // After a failure, the next periodic sweep tries again.
+        let _ = self.share_step(service, core, |groups, env| groups.delete_topics(env, is_deleted));
+    }
+
+    fn share_step<R>(&self, service: &GroupService, core: &mut Core, step: impl FnOnce(&mut ShareGroups, &mut dyn Environment) -> R) -> R {
+        let now = self.now(service, core).tick;
+        let mut env =
+            StepEnvironment { service, log: &self.log, now, consumer_groups: &core.groups, last_append: &mut core.last_share_append };
+        let result = step(&mut core.share, &mut env);
+        service.coordinators().show(GroupService::next_deadline(core));
+        result
+    }
+}
+
+/// Returns the error reply for an event that would create a consumer group with the id of a share group.
+pub(super) fn id_conflict(core: &Core, event: &Event) -> Option<Reply> {
+    // Both kinds can exist if a broker without share groups was the coordinator in between.
+    let is_taken = |id: &str| core.share.get(id).is_some() && !core.groups.contains(id);
+    match event {
+        Event::Join(_, join) if is_taken(&join.group) => {
+            Some(Reply::Join(Err(JoinRefused { member: join.member.clone(), error: GroupError::InconsistentProtocol })))
+        }
+        Event::Beat(_, beat) if is_taken(&beat.group) => Some(Reply::Beat(Err(GroupError::GroupNotFound))),
+        Event::Commit(_, commit) if is_taken(&commit.whom.group) => Some(Reply::Commit(Err(GroupError::GroupNotFound))),
+        _ => None,
+    }
+}
+
+struct StepEnvironment<'a> {
+    service: &'a GroupService,
+    log: &'a OwnLog,
+    now: Tick,
+    consumer_groups: &'a Groups,
+    last_append: &'a mut Option<Arc<Written>>,
+}
+
+impl Environment for StepEnvironment<'_> {
+    fn now(&self) -> Tick {
+        self.now
+    }
+
+    fn config(&self, group: &str) -> ShareConfig {
+        self.service.share_config(group)
+    }
+
+    fn topic(&self, name: &str) -> Option<(TopicId, usize)> {
+        self.service.runtime.partitions.table().topic(name).map(|topic| (topic.id, topic.partitions.len()))
+    }
+
+    fn is_consumer_group(&self, group: &str) -> bool {
+        self.consumer_groups.contains(group)
+    }
+
+    fn append(&mut self, records: &[ShareRecord]) -> Result<(), ShareError> {
+        let runtime = &self.service.runtime;
+        let batch = batch_of(records.iter().map(ShareRecord::encode), runtime.clock.wall(), None);
+        let batch = batch.ok_or(ShareError::Invalid("the change is too large: split it into several requests"))?;
+        if let Stored::Waits(written) = self.log.append(runtime, &batch).map_err(|error| NotStored::from(&error))? {
+            *self.last_append = Some(Arc::new(written));
+        }
+        Ok(())
+    }
+}
+
+impl From<Unavailable> for ShareError {
+    fn from(error: Unavailable) -> ShareError {
+        match error {
+            Unavailable::NotCoordinator => ShareError::NotCoordinator,
+            Unavailable::Loading => ShareError::Loading,
+            Unavailable::Unreadable => ShareError::Unavailable,
+        }
+    }
+}
+
+impl From<NotStored> for ShareError {
+    fn from(error: NotStored) -> ShareError {
+        match error {
+            NotStored::NotLeader => ShareError::NotCoordinator,
+            NotStored::NotReplicated | NotStored::Storage => ShareError::Unavailable,
+        }
+    }
+}

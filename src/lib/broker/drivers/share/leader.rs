@@ -1,0 +1,296 @@
+//! One share-partition at its leader. Requests change it inline, and its task loads it and stores each change at the coordinator.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::{Notify, oneshot};
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::broker::runtime::lock::MutexExt as _;
+use crate::broker::runtime::supervisor::spawn_blocking_isolated;
+use crate::broker::storage::partition::{Marks, Partition};
+use crate::broker::storage::watch::Waiter;
+use crate::config::share::{OffsetReset, ShareConfig};
+use crate::share::{PartitionId, ShareError, SharePartition, truncate};
+use crate::types::{Clock as _, GroupId, LeaderEpoch, Offset, Tick, WallMs};
+use crate::wire::api::k78_share_fetch::AcknowledgementBatch;
+use crate::wire::api::k30004_share_state::{PartitionState, StateOperation};
+
+use super::ShareService;
+
+/// How often the task checks that its state epoch is still valid, and expires locks that no request has noticed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// A share-partition without locks is unloaded after this long without a fetch.
+const IDLE_MS_MAX: u64 = 30_000;
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
+
+/// A share-partition during one leader epoch. Its lock comes before the partition's.
+pub struct ShareLeader {
+    key: (GroupId, PartitionId),
+    pub partition: Arc<Partition>,
+    pub epoch: LeaderEpoch,
+    state: Mutex<State>,
+    /// Wakes the task when there is a change to store.
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    loaded: Option<Loaded>,
+    /// Why the task has ended.
+    failure: Option<ShareError>,
+    fetched_at: Tick,
+    /// Fetches in order of arrival.
+    queue: Vec<Arc<Waiter>>,
+}
+
+/// What belongs to one state epoch.
+struct Loaded {
+    partition: SharePartition,
+    stored_sequence: i64,
+    /// Nothing is acquired until this sequence is stored.
+    required_sequence: i64,
+    /// Acknowledgements that wait for a sequence to be stored. Dropping a sender fails its acknowledgement.
+    unconfirmed: Vec<(i64, oneshot::Sender<()>)>,
+}
+
+/// A fetch's place in a share-partition's queue. The first fetch is woken when records may have become available.
+pub struct QueuedFetch {
+    pub leader: Arc<ShareLeader>,
+    waiter: Arc<Waiter>,
+}
+
+impl QueuedFetch {
+    pub fn new(leader: Arc<ShareLeader>, waiter: &Arc<Waiter>) -> QueuedFetch {
+        leader.state.locked().queue.push(waiter.clone());
+        QueuedFetch { leader, waiter: waiter.clone() }
+    }
+
+    pub fn is_first(&self) -> bool {
+        self.leader.state.locked().queue.first().is_some_and(|first| Arc::ptr_eq(first, &self.waiter))
+    }
+}
+
+impl Drop for QueuedFetch {
+    fn drop(&mut self) {
+        let Ok(mut state) = self.leader.state.lock() else { return };
+        state.queue.retain(|other| !Arc::ptr_eq(other, &self.waiter));
+        state.queue.first().inspect(|first| first.wake());
+    }
+}
+
+impl ShareLeader {
+    pub(super) fn new(key: (GroupId, PartitionId), partition: Arc<Partition>, epoch: LeaderEpoch) -> ShareLeader {
+        ShareLeader { key, partition, epoch, state: Mutex::default(), changed: Notify::new() }
+    }
+
+    /// Pauses acquisitions until the coordinator has confirmed the state epoch. The group's offsets may have been reset while it was empty.
+    pub fn revalidate(&self) {
+        if let Some(loaded) = &mut self.state.locked().loaded {
+            loaded.partition.touch();
+            loaded.required_sequence = loaded.partition.sequence();
+            self.changed.notify_one();
+        }
+    }
+
+    /// Runs `acquire`, or returns `None` while the state is being loaded or revalidated.
+    pub fn fetch<R>(
+        &self,
+        now: Tick,
+        config: &ShareConfig,
+        acquire: impl FnOnce(&mut SharePartition) -> R,
+    ) -> Result<Option<R>, ShareError> {
+        let mut state = self.state.locked();
+        state.fetched_at = now;
+        state.failure.map_or(Ok(()), Err)?;
+        let if_ready = |loaded: &mut Loaded| (loaded.stored_sequence >= loaded.required_sequence).then(|| acquire(&mut loaded.partition));
+        Ok(self.change(&mut state, now, config, if_ready).flatten())
+    }
+
+    /// Applies acknowledgements. The receiver completes once they are durable, and fails if the state epoch ends first.
+    pub fn acknowledge(
+        &self,
+        now: Tick,
+        config: &ShareConfig,
+        member: &Arc<str>,
+        batches: &[AcknowledgementBatch],
+    ) -> Result<oneshot::Receiver<()>, ShareError> {
+        let acknowledge = |loaded: &mut Loaded| {
+            loaded.partition.acknowledge(now, member, batches, config)?;
+            let (sender, receiver) = oneshot::channel();
+            loaded.unconfirmed.push((loaded.partition.sequence(), sender));
+            loaded.confirm();
+            Ok(receiver)
+        };
+        self.change(&mut self.state.locked(), now, config, acknowledge).unwrap_or(Err(ShareError::NotAcquired))
+    }
+
+    pub(super) fn update(&self, now: Tick, config: &ShareConfig, update: impl FnOnce(&mut SharePartition)) {
+        self.change(&mut self.state.locked(), now, config, |loaded| update(&mut loaded.partition));
+    }
+
+    fn change<R>(&self, state: &mut State, now: Tick, config: &ShareConfig, change: impl FnOnce(&mut Loaded) -> R) -> Option<R> {
+        let loaded = state.loaded.as_mut()?;
+        let before = loaded.partition.sequence();
+        loaded.partition.expire_locks(now, config);
+        let result = change(loaded);
+        if loaded.partition.sequence() != before {
+            self.changed.notify_one();
+            state.queue.first().inspect(|first| first.wake());
+        }
+        Some(result)
+    }
+
+    /// Loads and stores the state until the share-partition is idle or cannot be loaded.
+    pub(super) async fn run(self: Arc<Self>, service: Arc<ShareService>) {
+        let failure = loop {
+            if let Err(error) = self.load(&service).await {
+                break error;
+            }
+            match self.store_changes(&service).await {
+                Ok(()) => return,
+                Err(_) => self.state.locked().loaded = None,
+            }
+        };
+        self.unregister(&service);
+        let mut state = self.state.locked();
+        state.failure = Some(failure);
+        state.queue.iter().for_each(|waiter| waiter.wake());
+    }
+
+    async fn load(&self, service: &Arc<ShareService>) -> Result<(), ShareError> {
+        // Read first, so that `latest` includes what is produced while the coordinator is slow.
+        let marks = self.offsets()?;
+        let mut state = self.execute(service, None).await?.ok_or(ShareError::NoState)?;
+        let stored_sequence = state.sequence;
+        truncate(&mut state, self.offsets()?.log_end.get());
+        if state.start_offset < 0 {
+            let start = match service.groups.share_config(&self.key.0).offset_reset {
+                OffsetReset::Earliest => marks.log_start,
+                OffsetReset::Latest => marks.high_watermark,
+                OffsetReset::ByDuration(ms) => {
+                    self.offset_at(WallMs(service.groups.runtime.clock.wall().0.saturating_sub(ms).max(0)), marks.high_watermark).await?
+                }
+            };
+            // It must be stored before any delivery, or the next leader could choose a later one.
+            (state.start_offset, state.sequence) = (start.get(), stored_sequence + 1);
+        }
+        let loaded =
+            Loaded { partition: SharePartition::new(&state), stored_sequence, required_sequence: state.sequence, unconfirmed: Vec::new() };
+        let mut state = self.state.locked();
+        state.loaded = Some(loaded);
+        state.queue.iter().for_each(|waiter| waiter.wake());
+        Ok(())
+    }
+
+    fn offsets(&self) -> Result<Marks, ShareError> {
+        self.partition.marks(Some(self.epoch)).map_err(|_| ShareError::FencedState)
+    }
+
+    async fn offset_at(&self, time: WallMs, end: Offset) -> Result<Offset, ShareError> {
+        let partition = self.partition.clone();
+        let lookup = move || partition.look_up(|log, source| log.offset_for_time(time, end, source)).ok();
+        let found = spawn_blocking_isolated("an offset lookup", lookup).await.flatten().ok_or(ShareError::Storage)?;
+        Ok(found.map_or(end, |found| found.offset))
+    }
+
+    /// Stores one snapshot at a time, each with all changes made meanwhile. Returns `Ok` after unloading an idle share-partition.
+    async fn store_changes(self: &Arc<Self>, service: &Arc<ShareService>) -> Result<(), ShareError> {
+        let mut checks = tokio::time::interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            if let Some(snapshot) = self.unstored() {
+                let sequence = snapshot.sequence;
+                self.execute(service, Some(snapshot)).await?;
+                self.stored(sequence);
+            }
+            tokio::select! {
+                biased;
+                () = self.changed.notified() => (),
+                _ = checks.tick() => {
+                    self.check_leadership()?;
+                    let now = service.groups.runtime.clock.tick();
+                    if self.unload_if_idle(service, now) {
+                        return Ok(());
+                    }
+                    self.update(now, &service.groups.share_config(&self.key.0), SharePartition::touch);
+                }
+            }
+        }
+    }
+
+    fn unstored(&self) -> Option<PartitionState> {
+        self.state.locked().loaded.as_ref().filter(|loaded| loaded.is_dirty()).map(|loaded| loaded.partition.snapshot())
+    }
+
+    fn stored(&self, sequence: i64) {
+        let State { loaded: Some(loaded), queue, .. } = &mut *self.state.locked() else { return };
+        if std::mem::replace(&mut loaded.stored_sequence, sequence) < loaded.required_sequence {
+            queue.iter().for_each(|waiter| waiter.wake());
+        }
+        loaded.confirm();
+    }
+
+    /// Retries a load or store until the coordinator decides it, or the leader epoch ends.
+    async fn execute(&self, service: &Arc<ShareService>, state: Option<PartitionState>) -> Result<Option<PartitionState>, ShareError> {
+        let (group_id, (topic_id, partition)) = (self.key.0.to_string(), self.key.1);
+        let operation = StateOperation { group_id, topic_id, partition, leader_epoch: self.epoch.get(), state };
+        let mut backoff = BACKOFF_MIN;
+        loop {
+            if let result @ (Ok(_) | Err(ShareError::FencedState | ShareError::NoState)) = service.execute(operation.clone()).await {
+                return result;
+            }
+            tokio::time::sleep(backoff).await;
+            backoff = BACKOFF_MAX.min(backoff * 2);
+            self.check_leadership()?;
+            if operation.state.is_none() && self.state.locked().is_unused(service.groups.runtime.clock.tick()) {
+                return Err(ShareError::NoState);
+            }
+        }
+    }
+
+    /// Succeeds while the leader epoch lasts, even if this node is isolated.
+    fn check_leadership(&self) -> Result<(), ShareError> {
+        self.partition.marks_of_any(Some(self.epoch)).map(drop).map_err(|_| ShareError::FencedState)
+    }
+
+    fn unload_if_idle(self: &Arc<Self>, service: &ShareService, now: Tick) -> bool {
+        let mut state = self.state.locked();
+        let is_idle = state.is_unused(now)
+            && state.loaded.take_if(|loaded| !loaded.is_dirty() && loaded.partition.next_deadline().is_none()).is_some();
+        if is_idle {
+            // A fetch that found this leader a moment ago gets a retriable error.
+            state.failure = Some(ShareError::FencedState);
+            drop(state);
+            self.unregister(service);
+        }
+        is_idle
+    }
+
+    fn unregister(self: &Arc<Self>, service: &ShareService) {
+        let mut leaders = service.leaders.locked();
+        if leaders.get(&self.key).is_some_and(|known| Arc::ptr_eq(known, self)) {
+            leaders.remove(&self.key);
+        }
+    }
+}
+
+impl State {
+    fn is_unused(&self, now: Tick) -> bool {
+        self.queue.is_empty() && now.ms_since(self.fetched_at) >= IDLE_MS_MAX
+    }
+}
+
+impl Loaded {
+    fn is_dirty(&self) -> bool {
+        self.stored_sequence < self.partition.sequence()
+    }
+
+    /// Completes the acknowledgements that are stored, and forgets those whose requests have ended.
+    fn confirm(&mut self) {
+        for (_, sender) in self.unconfirmed.extract_if(.., |(sequence, sender)| *sequence <= self.stored_sequence || sender.is_closed()) {
+            let _ = sender.send(());
+        }
+    }
+}
