@@ -30,6 +30,14 @@ pub enum Bug {
     GoneEarly,
     /// DeleteRecords deletes more than was requested.
     TooMuchDeleted,
+    /// A share-partition's stored start offset passes records that are only acquired.
+    AcquiredStoredAsComplete,
+    /// Acquisition locks expire before the time that members are told.
+    LockExpiredEarly,
+    /// An accept is confirmed before it is stored.
+    AcceptConfirmedEarly,
+    /// The coordinator reports success to a fenced share-partition leader.
+    FencedStoreConfirmed,
 }
 
 /// Each bug, the invariant that it must violate, and a seed to try first. A stale seed only costs a search; the test prints the new one.
@@ -56,4 +64,8 @@ pub const PLANTED: &[(Bug, Invariant, u64)] = &[
     (Bug::OneMarkerEnough, Invariant::Atomicity, 3),
     (Bug::GoneEarly, Invariant::Durability, 3),
     (Bug::TooMuchDeleted, Invariant::Durability, 3),
+    (Bug::AcquiredStoredAsComplete, Invariant::ShareDelivery, 0),
+    (Bug::LockExpiredEarly, Invariant::ShareExclusion, 0),
+    (Bug::AcceptConfirmedEarly, Invariant::ShareAcceptance, 0),
+    (Bug::FencedStoreConfirmed, Invariant::ShareAcceptance, 1),
 ];

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::report::{Invariant, Scenario, Violation};
+use super::share_consumers::ShareHistory;
 use crate::log::Log;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use crate::wire::records::{ControlType, Record, split_batches};
@@ -103,7 +104,8 @@ pub struct Checks {
     generation: i32,
     positions: BTreeMap<i32, i64>,
     /// Up to where records were to be deleted.
-    trimmed: BTreeMap<i32, i64>,
+    pub trimmed: BTreeMap<i32, i64>,
+    pub share: ShareHistory,
     /// What went wrong first.
     pub broken: Option<Violation>,
     pub scenarios: BTreeSet<Scenario>,

@@ -17,6 +17,7 @@ use crate::log::Log;
 use crate::replica::Outcome;
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs};
 use crate::wire::records::{BatchBuilder, BatchOptions, split_batches};
+use crate::wire::share_records::ShareRecord;
 
 /// The partition that holds the group's records.
 pub const GROUP_PARTITION: i32 = 2;
@@ -170,8 +171,10 @@ fn replay(log: &Log, groups: &mut Groups) {
                 let record = record.expect("sound");
                 let key = Bytes::copy_from_slice(record.key.expect("a key"));
                 let value = record.value.map(Bytes::copy_from_slice);
-                let record = Record::decode(&key, value.as_ref()).expect("sound").expect("of a kind that is known");
-                groups.replay(record, WallMs(batch.header().max_timestamp));
+                match Record::decode(&key, value.as_ref()).expect("sound") {
+                    Some(record) => groups.replay(record, WallMs(batch.header().max_timestamp)),
+                    None => assert!(matches!(ShareRecord::decode(&key, value.as_ref()), Ok(Some(_))), "unknown record type"),
+                }
             }
             at = Offset::new(batch.header().last_offset()).expect("stamped").next();
         }
@@ -276,6 +279,10 @@ fn append(part: &mut SimPartition, epoch: LeaderEpoch, records: &[Record], call:
 }
 
 impl Coordinator {
+    pub fn loaded_epoch(&self) -> Option<LeaderEpoch> {
+        self.groups.as_ref().map(|_| self.epoch)
+    }
+
     fn reply(&mut self, ticket: Ticket, reply: Reply, around: &mut Around<'_>) {
         let Some(waits) = self.waiting.remove(&ticket) else { return };
         let is_present = self.is_present(around);

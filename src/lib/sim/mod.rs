@@ -10,6 +10,7 @@
 //! | `groups.rs`, `transactions.rs` | request handling around the two coordinators |
 //! | `clients.rs`, `writers.rs` | producers and consumers; transactional producers |
 //! | `members.rs`, `reporters.rs` | group members of the classic and the consumer protocol |
+//! | `share.rs`, `share_consumers.rs` | a share group's coordinator and partition leader; its members and checkers |
 //! | `disk.rs` | the quorum's disk, and the effect of a power loss on a log |
 //! | `checks.rs`, `report.rs` | the checkers; the list of invariants |
 //! | `bug.rs` | planted bugs that the checkers must detect |
@@ -26,6 +27,8 @@ mod node;
 mod partition;
 mod report;
 mod reporters;
+mod share;
+mod share_consumers;
 #[cfg(test)]
 mod tests;
 mod transactions;

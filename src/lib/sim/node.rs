@@ -12,6 +12,7 @@ use super::disk::SimDisk;
 use super::groups::{self, Asked, Coordinator, Told};
 use super::partition::{FetchRequest, FetchResponse, OpenParams, ProduceRequest, SimPartition, folder_of};
 use super::report::Scenario;
+use super::share::{self, ShareMessage, ShareNode};
 use super::transactions;
 use crate::config::{BrokerConfig, Settings};
 use crate::controller::{self, BrokerLife, ClusterImage, Command, Leases, Logs, Record, Registration, Reply, Rules};
@@ -21,6 +22,7 @@ use crate::raft::{Message as RaftMessage, Output, Proposed, Quorum, QuorumConfig
 use crate::replica::{Acks, IsrAnswer, Outcome, ReplicaRules};
 use crate::txn;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TransactionalId, Uuid};
+use crate::wire::api::k78_share_fetch::AcquiredRecords;
 
 /// What travels. Addresses below 100 are nodes.
 #[derive(Clone, Debug)]
@@ -40,6 +42,8 @@ pub enum Message {
     GroupAnswer { call: u64, told: Option<Told> },
     Txn { call: u64, id: TransactionalId, ask: txn::Ask },
     TxnAnswer { call: u64, reply: Option<txn::Reply> },
+    Share(ShareMessage),
+    ShareRecords { batches: Bytes, acquired: Vec<AcquiredRecords> },
 }
 
 /// The state that a majority has committed, as whoever applied it first saw it.
@@ -112,6 +116,7 @@ pub struct Run {
     maintenance_at: u64,
     pub coordinator: Option<Coordinator>,
     pub transactions: Option<transactions::Coordinator>,
+    pub share: ShareNode,
     proposals: BTreeMap<u64, (i32, LeaderEpoch, i32, u64)>,
     register_call: u64,
     pub next_call: u64,
@@ -180,6 +185,7 @@ impl Node {
             maintenance_at: 0,
             coordinator: None,
             transactions: None,
+            share: ShareNode::default(),
             proposals: BTreeMap::new(),
             register_call: 0,
             // An answer to what the process before this one asked is none to this one.
@@ -224,6 +230,7 @@ impl Node {
         if let Some(run) = &mut self.run {
             groups::poll(run, tick, around);
             transactions::poll(run, tick, around);
+            share::poll(run, around);
         }
         self.control(around);
     }
@@ -329,7 +336,8 @@ impl Node {
             Message::Group { call, asked } => groups::ask(run, (from, call), asked, tick, around),
             Message::Txn { call, id, ask } => transactions::ask(run, (from, call), id, ask, tick, around),
             Message::Produced { call, first } => transactions::told(run, call, first.is_some(), tick, around),
-            Message::ReadAnswer { .. } | Message::GroupAnswer { .. } | Message::TxnAnswer { .. } => (),
+            Message::Share(message) => _ = share::receive(run, from, message, tick, around),
+            Message::ShareRecords { .. } | Message::ReadAnswer { .. } | Message::GroupAnswer { .. } | Message::TxnAnswer { .. } => (),
         }
         self.control(around);
     }

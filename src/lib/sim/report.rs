@@ -30,6 +30,12 @@ pub enum Invariant {
     Idempotence,
     /// Every replica of a compacted partition has the latest value of each key, and no value of a deleted key.
     Compaction,
+    /// A share group skips no record.
+    ShareDelivery,
+    /// Within a state epoch, at most one member of a share group holds a record.
+    ShareExclusion,
+    /// After a confirmed accept, neither that leader nor a later one delivers the record again.
+    ShareAcceptance,
 }
 
 /// The first check that failed in a run.
@@ -73,6 +79,8 @@ impl Scenario {
 #[derive(Debug)]
 pub struct Summary {
     pub acked_count: usize,
+    /// The number of records whose acceptance was confirmed to a share group member.
+    pub accepted_count: usize,
     pub repairs_count: usize,
     pub scenarios: BTreeSet<Scenario>,
     /// The hash of every event with its time and payload, if the run was traced.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::panic::catch_unwind;
+use std::panic::{UnwindSafe, catch_unwind};
 
 use super::bug::{Bug, PLANTED};
 use super::report::{Invariant, Scenario, Summary};
@@ -18,7 +18,15 @@ struct Failure {
 }
 
 fn run(seed: u64, bug: Option<Bug>) -> Result<Summary, Failure> {
-    match catch_unwind(|| World::new(seed, bug).run()) {
+    run_world(|| World::new(seed, bug))
+}
+
+fn run_with_share_group(seed: u64, bug: Option<Bug>) -> Result<Summary, Failure> {
+    run_world(|| World::new(seed, bug).with_share_group())
+}
+
+fn run_world(world: impl FnOnce() -> World + UnwindSafe) -> Result<Summary, Failure> {
+    match catch_unwind(|| world().run()) {
         Ok(result) => result.map_err(|violation| Failure { invariant: Some(violation.invariant), message: violation.to_string() }),
         Err(panic) => {
             let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
@@ -91,6 +99,17 @@ fn storage_faults_are_repaired() {
     assert!(repairs_count >= 40 || seeds() != DEFAULT_SEEDS, "too few faults were injected");
 }
 
+#[test]
+fn share_group_invariants_hold() {
+    let mut accepted_count = 0;
+    for seed in if seeds() == DEFAULT_SEEDS { 0..16 } else { seeds() } {
+        let summary = run_with_share_group(seed, None).unwrap_or_else(|failure| panic!("KLOG_SIM_SEEDS={seed}: {}", failure.message));
+        accepted_count += summary.accepted_count;
+    }
+    eprintln!("{accepted_count} accepts confirmed");
+    assert!(accepted_count >= 600 || seeds() != DEFAULT_SEEDS, "the share group made too little progress");
+}
+
 /// In these seeds the last ISR member loses power, and the only ELR member crashes before it learns its new broker epoch.
 #[test]
 fn a_crash_during_registration_loses_no_records() {
@@ -112,6 +131,8 @@ fn a_seed_replays_the_same_trace() {
 fn every_planted_bug_violates_its_invariant() {
     let mut missed = Vec::new();
     for &(bug, expected, known_seed) in PLANTED {
+        let needs_share_group = matches!(expected, Invariant::ShareDelivery | Invariant::ShareExclusion | Invariant::ShareAcceptance);
+        let run = if needs_share_group { run_with_share_group } else { run };
         let mut others = Vec::new();
         let found = std::iter::once(known_seed).chain(seeds()).find_map(|seed| {
             let failure = run(seed, Some(bug)).err()?;

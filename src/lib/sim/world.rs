@@ -16,6 +16,7 @@ use super::node::{Around, Message, Node, Truth};
 use super::partition::{KEYED_PARTITION, folder_of, is_compacted};
 use super::report::{Invariant, Scenario, Summary, Violation};
 use super::reporters::Reporter;
+use super::share_consumers::ShareConsumer;
 use super::transactions::TXN_PARTITION;
 use super::writers::Writer;
 use crate::controller::{Command, NewTopic, Partition, Reassignment, Replication};
@@ -66,6 +67,7 @@ pub struct World {
     members: Vec<Member>,
     reporters: Vec<Reporter>,
     writers: Vec<Writer>,
+    share_consumers: Vec<ShareConsumer>,
     /// When the last message between a client and a node arrives: a connection keeps their order.
     last_due: BTreeMap<(i32, i32), u64>,
     /// Up to which decision each ISR was looked at.
@@ -140,6 +142,7 @@ impl World {
             members: (1..=3).map(|n| Member::new(MEMBERS + n)).collect(),
             reporters: (4..=6).map(|n| Reporter::new(MEMBERS + n)).collect(),
             writers: vec![Writer::new(111), Writer::new(112)],
+            share_consumers: Vec::new(),
             last_due: BTreeMap::new(),
             isr_checked: BTreeMap::new(),
             storm_ends: FAULTS_FROM_MS + random.u64(1_500..4_000),
@@ -159,6 +162,13 @@ impl World {
             torn: BTreeSet::new(),
             _folder: folder,
         }
+    }
+
+    /// Adds a share group, which reads the compacted partition if the seed is odd.
+    pub fn with_share_group(mut self) -> World {
+        let partition = if self.seed % 2 == 1 { KEYED_PARTITION } else { 0 };
+        self.share_consumers = (250..253).map(|id| ShareConsumer::new(id, partition)).collect();
+        self
     }
 
     /// Makes the run hash every event. Formatting the events is slow, so this is off by default.
@@ -199,6 +209,7 @@ impl World {
                 let (scenarios, trace_hash) = (std::mem::take(&mut self.checks.scenarios), self.trace.as_ref().map(Hasher::finish));
                 return Ok(Summary {
                     acked_count: self.checks.acked_count(),
+                    accepted_count: self.checks.share.confirmed.len(),
                     repairs_count: self.checks.repairs_count,
                     scenarios,
                     trace_hash,
@@ -337,6 +348,11 @@ impl World {
                     writer.receive(self.now, call, reply, &mut self.checks);
                 }
             }
+            Message::ShareRecords { batches, acquired } => {
+                if let Some(consumer) = self.share_consumers.iter_mut().find(|consumer| consumer.id == to) {
+                    consumer.receive(&batches, &acquired, &mut self.random, &mut self.checks);
+                }
+            }
             Message::ReadAnswer { call, bytes } => {
                 if let Some(consumer) = self.consumers.iter_mut().find(|consumer| consumer.id == to) {
                     consumer.receive(self.now, call, bytes, &mut self.checks);
@@ -360,6 +376,9 @@ impl World {
         }
         for consumer in &mut self.consumers {
             wishes.extend(consumer.poll(now).map(|wish| (consumer.id, wish, None)));
+        }
+        for consumer in &mut self.share_consumers {
+            wishes.extend(consumer.poll(&mut self.random).map(|wish| (consumer.id, wish, None)));
         }
         for member in &mut self.members {
             let asked = member.poll(now, self.calm, &mut self.random);
@@ -614,7 +633,9 @@ impl World {
             let mark =
                 self.nodes.get(&leader.get()).and_then(|it| it.run.as_ref()?.parts.get(&at)).map(|part| part.replica().high_watermark());
             let read = self.consumers.iter().filter(|consumer| consumer.partition == at).all(|consumer| Some(consumer.at) == mark);
+            let share_start = self.nodes[&leader.get()].run.as_ref().and_then(|run| run.share.start_offset());
             read && !is_moving
+                && (!self.is_shared(at) || share_start == mark.map(Offset::get))
                 && partition.isr.len() == partition.replicas.len()
                 && parts.len() == partition.replicas.len()
                 && parts.iter().all(|part| Some(part.log().end()) == mark && Some(part.replica().high_watermark()) == mark)
@@ -626,6 +647,10 @@ impl World {
             && self.checks.damaged.is_empty()
             && self.nodes.values().all(|node| node.run.is_some())
             && (0..PARTITIONS).all(partition_is_well)
+    }
+
+    fn is_shared(&self, at: i32) -> bool {
+        self.share_consumers.iter().any(|consumer| consumer.partition == at)
     }
 
     /// Every member reads, in the same generation, and all partitions have a reader.
@@ -690,6 +715,9 @@ impl World {
             let Some(partition) = self.partition(at) else { continue };
             let holders = self.nodes.values().filter(|node| partition.replicas.contains(&node.id));
             let logs: Vec<_> = holders.filter_map(|node| Some((node.id, node.run.as_ref()?.parts.get(&at)?.log()))).collect();
+            if self.is_shared(at) {
+                self.checks.share_settled(at, logs[0].1);
+            }
             if is_compacted(at) {
                 logs.iter().for_each(|(node, log)| self.checks.compacted_settled(at, *node, log));
             } else {

@@ -1,0 +1,248 @@
+//! A simulated broker's part in one share group: request handling around the coordinator and the share-partition.
+
+use std::sync::{Arc, LazyLock};
+
+use bytes::Bytes;
+
+use super::bug::Bug;
+use super::checks::records;
+use super::groups::GROUP_PARTITION;
+use super::node::{Around, Message, Run};
+use super::partition::SimPartition;
+use crate::config::share::ShareConfig;
+use crate::log::ReadFrom;
+use crate::partition::SpanParams;
+use crate::share::{AcquireParams, Environment, Heartbeat, ShareError, ShareGroups, SharePartition};
+use crate::types::{LeaderEpoch, Offset, Tick, TopicId};
+use crate::wire::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
+use crate::wire::api::k78_share_fetch::{AcknowledgementBatch, AcquiredRecords};
+use crate::wire::api::k30004_share_state::{PartitionState, StateOperation};
+use crate::wire::records::{BatchBuilder, BatchOptions};
+use crate::wire::share_records::ShareRecord;
+
+pub const LOCK_MS: u32 = 300;
+const GROUP: &str = "s";
+const RETRY_MS: u64 = 200;
+/// No record reaches the delivery limit, so each must be accepted in the end.
+static CONFIG: LazyLock<ShareConfig> = LazyLock::new(|| ShareConfig {
+    lock_ms: LOCK_MS,
+    locks_max: 200,
+    deliveries_max: 1_000,
+    session_timeout_ms: 500,
+    ..ShareConfig::default()
+});
+
+#[derive(Clone, Debug)]
+pub enum ShareMessage {
+    Heartbeat,
+    Fetch { partition: i32, acknowledgements: Vec<AcknowledgementBatch> },
+    State { call: u64, operation: StateOperation },
+    StateResult { call: u64, result: Result<Option<PartitionState>, ShareError> },
+}
+
+/// The share group state of one process.
+#[derive(Default)]
+pub struct ShareNode {
+    coordinator: Option<Coordinator>,
+    leader: Option<Leader>,
+}
+
+struct Coordinator {
+    epoch: LeaderEpoch,
+    groups: ShareGroups,
+    /// Responses that wait for the high watermark to reach an offset.
+    responses: Vec<(Offset, i32, ShareMessage)>,
+}
+
+#[derive(Default)]
+struct Leader {
+    index: i32,
+    epoch: LeaderEpoch,
+    partition: Option<SharePartition>,
+    state_epoch: i64,
+    stored_sequence: i64,
+    /// The call number and sequence of the latest operation, and when to retry it.
+    in_flight: Option<(u64, i64, u64)>,
+    unconfirmed: Vec<(i64, Vec<AcknowledgementBatch>)>,
+    /// For [`Bug::AcquiredStoredAsComplete`].
+    acquired_end: i64,
+}
+
+impl ShareNode {
+    pub fn start_offset(&self) -> Option<i64> {
+        Some(self.leader.as_ref()?.partition.as_ref()?.snapshot().start_offset)
+    }
+}
+
+pub fn receive(run: &mut Run, from: i32, message: ShareMessage, tick: Tick, around: &mut Around<'_>) -> Option<()> {
+    match message {
+        ShareMessage::Heartbeat => coordinate(run, tick, around, |coordinator, env| {
+            let (group_id, member_id, subscribed_topic_names) = (GROUP.to_owned(), from.to_string(), Some(vec!["t".to_owned()]));
+            let request = ShareGroupHeartbeatRequest { group_id, member_id, subscribed_topic_names, ..Default::default() };
+            coordinator.groups.expire_members(env);
+            let _ = coordinator.groups.heartbeat(env, Heartbeat { request, client_id: "", client_host: "" });
+        }),
+        ShareMessage::State { call, operation } => coordinate(run, tick, around, |coordinator, env| {
+            let is_store = operation.state.is_some();
+            let result = match coordinator.groups.execute(env, operation) {
+                Err(ShareError::FencedState) if is_store && env.around.bug == Some(Bug::FencedStoreConfirmed) => Ok(None),
+                result => result,
+            };
+            coordinator.responses.push((env.part.log().end(), from, ShareMessage::StateResult { call, result }));
+        }),
+        ShareMessage::StateResult { call, result } => run.share.leader.as_mut()?.handle_result(call, result, around),
+        ShareMessage::Fetch { partition: index, acknowledgements } => {
+            let part = run.parts.get_mut(&index)?;
+            let epoch = part.driver().leader_offsets(None).ok()?.leader_epoch;
+            run.share.leader.take_if(|leader| leader.epoch != epoch);
+            let leader = run.share.leader.get_or_insert_with(|| Leader { index, epoch, ..Leader::default() });
+            let (batches, acquired) = leader.fetch(part, from, acknowledgements, tick, around)?;
+            around.sends.push((from, Message::ShareRecords { batches, acquired }));
+            Some(())
+        }
+    }
+}
+
+/// Sends the coordinator's committed responses, and the leader's next load or store.
+pub fn poll(run: &mut Run, around: &mut Around<'_>) -> Option<()> {
+    let leading = |index, epoch| run.parts.get(&index).filter(|part| part.replica().assignment().leader_epoch == epoch);
+    if let Some(coordinator) = &mut run.share.coordinator
+        && let Some(part) = leading(GROUP_PARTITION, coordinator.epoch)
+    {
+        let committed = coordinator.responses.extract_if(.., |(end, ..)| *end <= part.replica().high_watermark());
+        around.sends.extend(committed.map(|(_, to, response)| (to, Message::Share(response))));
+    }
+    let leader = run.share.leader.as_mut().filter(|leader| leader.in_flight.is_none_or(|(.., retry_at)| retry_at <= around.now))?;
+    leading(leader.index, leader.epoch)?;
+    let mut state = leader.partition.as_ref().map(SharePartition::snapshot);
+    match &mut state {
+        Some(state) if state.sequence == leader.stored_sequence => return None,
+        Some(state) if around.bug == Some(Bug::AcquiredStoredAsComplete) => state.start_offset = leader.acquired_end,
+        Some(_) | None => (),
+    }
+    let coordinator = run.image.topic("t")?.partitions[GROUP_PARTITION as usize].leader?;
+    let call = run.next_call;
+    run.next_call += 1;
+    leader.in_flight = Some((call, state.as_ref().map_or(0, |state| state.sequence), around.now + RETRY_MS));
+    let operation = StateOperation { group_id: GROUP.to_owned(), leader_epoch: leader.epoch.get(), state, ..Default::default() };
+    around.sends.push((coordinator.get(), Message::Share(ShareMessage::State { call, operation })));
+    Some(())
+}
+
+impl Leader {
+    fn handle_result(&mut self, call: u64, result: Result<Option<PartitionState>, ShareError>, around: &mut Around<'_>) -> Option<()> {
+        let (_, sequence, _) = self.in_flight.take_if(|(expected, ..)| *expected == call)?;
+        match result {
+            Ok(Some(state)) => {
+                self.state_epoch = state.state_epoch;
+                self.partition = Some(SharePartition::new(&PartitionState { start_offset: state.start_offset.max(0), ..state }));
+            }
+            Ok(None) => {
+                self.stored_sequence = sequence;
+                for (_, batches) in self.unconfirmed.extract_if(.., |(needed, _)| *needed <= sequence) {
+                    around.checks.share_confirmed(self.state_epoch, &batches);
+                }
+            }
+            Err(ShareError::FencedState) => *self = Leader { index: self.index, epoch: self.epoch, ..Leader::default() },
+            Err(_) => (),
+        }
+        Some(())
+    }
+
+    fn fetch(
+        &mut self,
+        part: &mut SimPartition,
+        from: i32,
+        batches: Vec<AcknowledgementBatch>,
+        tick: Tick,
+        around: &mut Around<'_>,
+    ) -> Option<(Bytes, Vec<AcquiredRecords>)> {
+        let (share, member) = (self.partition.as_mut()?, Arc::from(from.to_string()));
+        share.expire_locks(tick.plus_ms(if around.bug == Some(Bug::LockExpiredEarly) { 50 } else { 0 }), &CONFIG);
+        if !batches.is_empty() && share.acknowledge(tick, &member, &batches, &CONFIG).is_ok() {
+            around.checks.share_acknowledged(self.state_epoch, from, tick, &batches);
+            if around.bug == Some(Bug::AcceptConfirmedEarly) {
+                around.checks.share_confirmed(self.state_epoch, &batches);
+            }
+            self.unconfirmed.push((share.sequence(), batches));
+        }
+        share.archive(0..part.log().start().get());
+        let params =
+            AcquireParams { member: &member, records_max: around.random.i64(1..20), is_exact: around.random.bool(), config: &CONFIG };
+        let plan = share.plan(&params)?;
+        let read = SpanParams {
+            epoch: self.epoch,
+            offsets: plan.offsets.clone(),
+            bytes_max: around.random.usize(1..4096),
+            first_batch_always: true,
+            is_read_committed: false,
+            source: ReadFrom::Disk,
+        };
+        let span = part.driver().read_span(&read).ok()??;
+        let acquired = share.acquire(tick, &params, &plan, span.offsets, &span.skipped);
+        self.acquired_end = self.acquired_end.max(acquired.last()?.last_offset + 1);
+        around.checks.share_acquired(self.state_epoch, from, tick, &acquired);
+        Some((span.slice.to_vec().expect("no storage fault is injected").into(), acquired))
+    }
+}
+
+/// Runs a step if this node is the group coordinator and has loaded.
+fn coordinate(
+    run: &mut Run,
+    now: Tick,
+    around: &mut Around<'_>,
+    step: impl FnOnce(&mut Coordinator, &mut SimEnvironment<'_, '_>),
+) -> Option<()> {
+    let (epoch, part) = (run.coordinator.as_ref()?.loaded_epoch()?, run.parts.get_mut(&GROUP_PARTITION)?);
+    part.replica().lead(Some(epoch)).ok()?;
+    run.share.coordinator.take_if(|coordinator| coordinator.epoch != epoch);
+    let coordinator = run.share.coordinator.get_or_insert_with(|| {
+        let mut groups = ShareGroups::new(part.log().end().get());
+        for (_, found) in records(part.log(), part.log().start(), part.log().end()) {
+            let value = Some(Bytes::from(found.value)).filter(|value| !value.is_empty());
+            ShareRecord::decode(&found.key.into(), value.as_ref())
+                .expect("it is valid")
+                .into_iter()
+                .for_each(|record| groups.apply(record));
+        }
+        groups.replayed(now);
+        Coordinator { epoch, groups, responses: Vec::new() }
+    });
+    step(coordinator, &mut SimEnvironment { now, epoch, part, around });
+    Some(())
+}
+
+struct SimEnvironment<'a, 'b> {
+    now: Tick,
+    epoch: LeaderEpoch,
+    part: &'a mut SimPartition,
+    around: &'a mut Around<'b>,
+}
+
+impl Environment for SimEnvironment<'_, '_> {
+    fn now(&self) -> Tick {
+        self.now
+    }
+
+    fn config(&self, _: &str) -> ShareConfig {
+        *CONFIG
+    }
+
+    fn topic(&self, _: &str) -> Option<(TopicId, usize)> {
+        Some((TopicId::ZERO, 1))
+    }
+
+    fn is_consumer_group(&self, _: &str) -> bool {
+        false
+    }
+
+    fn append(&mut self, records: &[ShareRecord]) -> Result<(), ShareError> {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        for (key, value) in records.iter().map(ShareRecord::encode) {
+            builder.append(1, Some(&key), value.as_deref(), &[]).expect("it fits");
+        }
+        // No other append has call number 0, so its completion is ignored.
+        let is_appended = self.part.produce_as_coordinator(self.now, builder.finish().into(), self.epoch, 0, self.around);
+        if is_appended { Ok(()) } else { Err(ShareError::Unavailable) }
+    }
+}

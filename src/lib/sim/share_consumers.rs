@@ -1,0 +1,131 @@
+//! The members of the simulated share group, and the checkers of what they receive.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::checks::{Checks, records};
+use super::clients::Wish;
+use super::groups::GROUP_PARTITION;
+use super::node::Message;
+use super::partition::is_compacted;
+use super::report::Invariant;
+use super::share::{LOCK_MS, ShareMessage};
+use crate::log::Log;
+use crate::types::Tick;
+use crate::wire::api::k78_share_fetch::{AcknowledgementBatch, AcquiredRecords};
+use crate::wire::records::split_batches;
+
+const GAP: i8 = 0;
+const ACCEPT: i8 = 1;
+const RELEASE: i8 = 2;
+const RENEW: i8 = 4;
+
+/// Accepts most records, releases some, and renews some and then lets their locks expire.
+pub struct ShareConsumer {
+    pub id: i32,
+    pub partition: i32,
+    unsent: Vec<Vec<AcknowledgementBatch>>,
+}
+
+impl ShareConsumer {
+    pub fn new(id: i32, partition: i32) -> ShareConsumer {
+        ShareConsumer { id, partition, unsent: Vec::new() }
+    }
+
+    pub fn poll(&mut self, random: &mut fastrand::Rng) -> Option<Wish> {
+        let partition = self.partition;
+        match random.u32(0..10) {
+            0 => Some((GROUP_PARTITION, Message::Share(ShareMessage::Heartbeat))),
+            1..5 => Some((
+                partition,
+                Message::Share(ShareMessage::Fetch { partition, acknowledgements: self.unsent.pop().unwrap_or_default() }),
+            )),
+            _ => None,
+        }
+    }
+
+    pub fn receive(&mut self, batches: &[u8], acquired: &[AcquiredRecords], random: &mut fastrand::Rng, checks: &mut Checks) {
+        let headers: Vec<_> = split_batches(batches).map(|batch| *batch.expect("batches are complete").header()).collect();
+        let mut process = |offset| match random.u32(0..50) {
+            _ if !headers.iter().any(|header| (header.base_offset..=header.last_offset()).contains(&offset)) => GAP,
+            0 => RENEW,
+            1..8 => RELEASE,
+            _ => {
+                checks.share.processed.insert(offset);
+                ACCEPT
+            }
+        };
+        let acknowledgements = acquired.iter().map(|&AcquiredRecords { first_offset, last_offset, .. }| AcknowledgementBatch {
+            first_offset,
+            last_offset,
+            acknowledge_types: (first_offset..=last_offset).map(&mut process).collect(),
+        });
+        self.unsent.push(acknowledgements.collect());
+    }
+}
+
+/// What members have done and were told. A fenced leader may serve stale state until it notices, so most facts have a state epoch.
+#[derive(Debug, Default)]
+pub struct ShareHistory {
+    processed: BTreeSet<i64>,
+    /// The holder and expiry of each lock, by state epoch and offset.
+    locks: BTreeMap<(i64, i64), (i32, Tick)>,
+    /// For each offset, the latest state epoch that delivered it.
+    delivered: BTreeMap<i64, i64>,
+    /// For each offset, the state epoch that confirmed its acceptance.
+    pub confirmed: BTreeMap<i64, i64>,
+}
+
+impl Checks {
+    pub fn share_acquired(&mut self, epoch: i64, member: i32, now: Tick, acquired: &[AcquiredRecords]) {
+        for offset in acquired.iter().flat_map(|range| range.first_offset..=range.last_offset) {
+            let before = self.share.locks.insert((epoch, offset), (member, now.plus_ms(LOCK_MS.into())));
+            if let Some((holder, _)) = before.filter(|(_, until)| now < *until) {
+                self.fail(Invariant::ShareExclusion, || format!("member {member} acquired offset {offset}, which member {holder} holds"));
+            }
+            if self.share.confirmed.get(&offset).is_some_and(|accepted| *accepted <= epoch) {
+                self.fail(Invariant::ShareAcceptance, || format!("offset {offset} was delivered after a confirmed accept"));
+            }
+            self.share.delivered.entry(offset).and_modify(|latest| *latest = epoch.max(*latest)).or_insert(epoch);
+        }
+    }
+
+    pub fn share_acknowledged(&mut self, epoch: i64, member: i32, now: Tick, batches: &[AcknowledgementBatch]) {
+        for (offset, kind) in each_offset(batches) {
+            match self.share.locks.remove(&(epoch, offset)).filter(|(_, until)| now < *until) {
+                Some((holder, _)) if holder != member => {
+                    self.fail(Invariant::ShareExclusion, || format!("member {member} acknowledged offset {offset} of member {holder}"));
+                }
+                Some(_) if kind == RENEW => _ = self.share.locks.insert((epoch, offset), (member, now.plus_ms(LOCK_MS.into()))),
+                Some(_) | None => (),
+            }
+        }
+    }
+
+    pub fn share_confirmed(&mut self, epoch: i64, batches: &[AcknowledgementBatch]) {
+        for (offset, _) in each_offset(batches).filter(|(_, kind)| *kind == ACCEPT) {
+            self.share.confirmed.entry(offset).or_insert(epoch);
+            if self.share.delivered.get(&offset).is_some_and(|latest| *latest > epoch) {
+                self.fail(Invariant::ShareAcceptance, || {
+                    format!("the accept of offset {offset} was confirmed, but a later leader delivered it")
+                });
+            }
+        }
+    }
+
+    /// The group has reached the end of `log`. It may have missed only what DeleteRecords or compaction removed on some replica.
+    pub fn share_settled(&mut self, partition: i32, log: &Log) {
+        let mut due = records(log, log.start(), log.end());
+        if is_compacted(partition) {
+            let latest: BTreeMap<_, _> = due.iter().map(|(offset, found)| (found.key.clone(), *offset)).collect();
+            due.retain(|(offset, found)| latest[&found.key] == *offset && !found.value.is_empty());
+        }
+        due.retain(|(offset, _)| *offset >= self.trimmed.get(&partition).copied().unwrap_or(0));
+        if let Some((offset, _)) = due.iter().find(|(offset, _)| !self.share.processed.contains(offset)) {
+            self.fail(Invariant::ShareDelivery, || format!("no member accepted offset {offset}"));
+        }
+    }
+}
+
+fn each_offset(batches: &[AcknowledgementBatch]) -> impl Iterator<Item = (i64, i8)> {
+    batches.iter().flat_map(|batch| (batch.first_offset..).zip(batch.acknowledge_types.iter().copied()))
+}
