@@ -20,16 +20,35 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("controller", &["types", "wire", "config", "access"]),
     ("group", &["types", "wire", "config", "access"]),
     ("txn", &["types", "wire", "config"]),
+    ("share", &["types", "wire", "config"]),
     ("partition", &["types", "os", "wire", "log", "replica", "controller"]),
     ("inspect", &["types", "os", "wire", "log", "raft"]),
     ("client", &["types", "wire", "config", "access"]),
-    ("broker", &["types", "os", "wire", "config", "access", "log", "replica", "raft", "controller", "group", "txn", "partition", "client"]),
+    (
+        "broker",
+        &[
+            "types",
+            "os",
+            "wire",
+            "config",
+            "access",
+            "log",
+            "replica",
+            "raft",
+            "controller",
+            "group",
+            "txn",
+            "share",
+            "partition",
+            "client",
+        ],
+    ),
     ("toolkit", &["types", "config", "client"]),
     ("http", &[]),
     ("registry", &["types", "config", "schema", "client", "http"]),
     ("cluster", &["types", "os", "wire", "config", "client"]),
     ("console", &["types", "os", "schema", "client", "http", "registry", "toolkit", "cluster"]),
-    ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn", "partition"]),
+    ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn", "share", "partition"]),
 ];
 /// What the binary may name as `klog::Y`.
 const BINARY_MAY_IMPORT: &[&str] =
@@ -37,7 +56,7 @@ const BINARY_MAY_IMPORT: &[&str] =
 /// The modules of the binary; each may name those before it.
 const BINARY_ORDER: &[&str] = &["exit", "flags", "output", "process", "session", "cmd", "cli", "main"];
 /// Modules that are pure: no clock, no thread, no order that depends on a hasher.
-const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn"];
+const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn", "share"];
 /// Modules in which futures may be awaited.
 const ASYNC: &[&str] = &["client", "broker", "cluster", "toolkit", "http", "registry", "console"];
 const LINES_MAX: usize = 800;
