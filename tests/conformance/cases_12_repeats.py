@@ -39,7 +39,8 @@ def _(t):
     topic = t.topic()
 
     def alter(api, *resources):
-        body = [dict(ResourceType=TOPIC, ResourceName=topic, Configs=[dict(Name='retention.ms', Value=v) for v in values]) for values in resources]
+        body = [dict(ResourceType=TOPIC, ResourceName=topic, Configs=[dict(Name='retention.ms', Value=v) for v in values])
+                for values in resources]
         return codes(t.call(api, 1, Resources=body)['Responses'])
     # Kafka does not respond to an AlterConfigs request that repeats a resource.
     return dict(resource=distinct(alter('IncrementalAlterConfigs', ['1000000'], ['2000000'])),
@@ -190,7 +191,8 @@ def _(t):
     def describe(topics, name, index, limit=2000):
         got = t.call('DescribeTopicPartitions', 0, Topics=[dict(Name=n) for n in topics], ResponsePartitionLimit=limit,
                      Cursor=dict(TopicName=name, PartitionIndex=index))
-        return [[[err(each['ErrorCode']), [p['PartitionIndex'] for p in each['Partitions']]] for each in got['Topics']], bool(got['NextCursor'])]
+        return [[[err(each['ErrorCode']), [p['PartitionIndex'] for p in each['Partitions']]] for each in got['Topics']],
+                bool(got['NextCursor'])]
     both, missing = [first, second], first + '-missing'
     return dict(not_requested=describe([second], first, 0), negative=describe(both, first, -1), negative_of_all=describe([], first, -1),
                 at_end=describe(both, first, 2), past_end=describe(both, first, 9), empty_name=describe(both, '', 0),
