@@ -149,7 +149,8 @@ fn marked(mut environment: Variables, mark: &str, home: &Path, state: &ClusterSt
 
 /// The environment of a klog client of this cluster. The user's variables and profiles could point it to another registry or user.
 pub fn client_environment(home: &Home) -> Variables {
-    let inherited = std::env::vars_os().filter(|(name, _)| name == "KLOG_LOG" || !name.as_bytes().starts_with(b"KLOG_"));
+    let inherited = std::env::vars_os()
+        .filter(|(name, _)| name == "KLOG_LOG" || name == "KLOG_CONSOLE_TOKEN" || !name.as_bytes().starts_with(b"KLOG_"));
     inherited.chain([VARIABLE, "XDG_CONFIG_HOME"].map(|name| (name.into(), home.folder().into()))).collect()
 }
 
