@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use klog::client::{ApiRanges, ClientError, ErrorCode, Feature, QuorumInfo, QuorumMember, TRANSACTIONS_TOPIC, Topics};
+use klog::client::{ClientError, ErrorCode, Feature, QuorumInfo, QuorumMember, TRANSACTIONS_TOPIC, Topics};
 use klog::toolkit::format::time::now_ms;
 use klog::types::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
@@ -72,14 +72,10 @@ pub fn info(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     }
     if matches.get_flag("apis") {
         talk.line("")?;
-        let of = |(id, ranges, ..): &(BrokerId, ApiRanges, Vec<Feature>, Option<String>)| {
-            let id = *id;
-            let row = move |(api, (min, max)): (&klog::client::ApiKey, &(i16, i16))| {
-                vec![id.to_string(), api.name().to_owned(), min.to_string(), max.to_string()]
-            };
-            ranges.iter().map(row).collect::<Vec<_>>()
-        };
-        talk.table(&["broker", "api", "from", "to"], &apis.iter().flat_map(of).collect::<Vec<_>>())?;
+        let rows = apis.iter().flat_map(|(id, ranges, ..)| {
+            ranges.iter().map(move |(api, (min, max))| vec![id.to_string(), api.name().to_owned(), min.to_string(), max.to_string()])
+        });
+        talk.table(&["broker", "api", "from", "to"], &rows.collect::<Vec<_>>())?;
     }
     if has_no_controller {
         let Failure { message, hint, .. } = no_controller(controller_max(&session));
