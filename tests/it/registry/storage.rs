@@ -1,6 +1,8 @@
 //! The `_schemas` topic: concurrent instances, broker failures, compaction, and records in Confluent's format.
 
 use std::collections::BTreeSet;
+use std::io::{self, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 
@@ -10,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{ONE_COORDINATOR, Registry, broker, record_with};
 use crate::place::Place;
-use crate::support::{LONG, LONG_SESSION, until};
+use crate::support::{LONG, LONG_SESSION, Node, until};
 
 const EVERYTHING: &str = "/schemas?deleted=true";
 
@@ -99,6 +101,47 @@ fn a_stalled_writer_is_fenced_and_its_records_never_count() {
     assert!(runtime.block_on(stalled.commit()).is_err());
     compact_away(node.address(), "stalled");
     assert_eq!(Registry::start(node.address()).get(EVERYTHING), json!([first, second]));
+}
+
+/// Relays one connection to a broker. If `fail_commit` is set, the next EndTxn takes effect but its response says PRODUCER_FENCED.
+fn relay(mut client: TcpStream, broker: &str, fail_commit: &AtomicBool) -> io::Result<()> {
+    let read_frame = |stream: &mut TcpStream| {
+        let mut size = [0; 4];
+        stream.read_exact(&mut size)?;
+        let mut body = vec![0; u32::from_be_bytes(size) as usize];
+        stream.read_exact(&mut body).map(|()| [&size, &body[..]].concat())
+    };
+    let mut broker = TcpStream::connect(broker)?;
+    loop {
+        let request = read_frame(&mut client)?;
+        broker.write_all(&request)?;
+        let mut response = read_frame(&mut broker)?;
+        if request[4..6] == [0, 26] && fail_commit.swap(false, SeqCst) {
+            // The error code follows the size, the header and the throttle time.
+            response[13..15].copy_from_slice(&[0, 90]);
+        }
+        client.write_all(&response)?;
+    }
+}
+
+#[test]
+fn a_commit_that_only_seemed_to_fail_is_not_repeated() {
+    static FAIL_COMMIT: AtomicBool = AtomicBool::new(false);
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = proxy.local_addr().unwrap().to_string();
+    let node = Node::start_with(&["--advertise", &address, "--set", ONE_COORDINATOR]);
+    let connections = std::iter::repeat(node.address().to_owned());
+    thread::spawn(move || {
+        for (client, broker) in proxy.incoming().flatten().zip(connections) {
+            thread::spawn(move || relay(client, &broker, &FAIL_COMMIT));
+        }
+    });
+    let registry = Registry::start(&address);
+    registry.register("a", &record_with("first"));
+    registry.register("a", &record_with("second"));
+    FAIL_COMMIT.store(true, SeqCst);
+    registry.run("DELETE /subjects/a/versions/latest => 2\nGET /subjects/a/versions => [1]");
+    assert!(!FAIL_COMMIT.load(SeqCst));
 }
 
 #[test]
