@@ -72,6 +72,19 @@ fn protobuf_descriptors_and_built_in_imports() {
 }
 
 #[test]
+fn one_text_with_different_meanings_has_different_guids() {
+    let node = broker();
+    let registry = Registry::start(node.address());
+    let body = json!({ "schema": r#"["F"]"#, "references": [{ "name": "F", "subject": "f", "version": 1 }] }).to_string();
+    for size in 1..=3 {
+        registry.register(&format!(":.c{size}:f"), &json!({ "type": "fixed", "name": "F", "size": size }));
+        let guid = registry.call("POST", &format!("/subjects/:.c{size}:a/versions"), &[], &body)["guid"].take();
+        let found = registry.get(&format!("/schemas/guids/{}", guid.as_str().unwrap()));
+        assert_eq!(found["references"][0]["subject"], format!(":.c{size}:f"));
+    }
+}
+
+#[test]
 fn size_nesting_and_reference_depth_are_limited() {
     let node = broker();
     let registry = Registry::start(node.address());

@@ -90,8 +90,9 @@ fn subcommands() {
         ("list s/é --deleted", "s/é 1 1 AVRO active\ns/é 2 2 AVRO deleted"),
         ("delete u -y", "u 1 soft-deleted"),
         ("get id:3", r#"["null","R"]"#),
-        ("delete s/é --permanent -y", "s/é 1,2 deleted"),
-        ("list --deleted", "u 1 3 AVRO deleted"),
+        ("register t int.avsc", "t 1 4 AVRO registered"),
+        ("delete t --permanent -y", "t 1 deleted"),
+        ("list --deleted", "s/é 2 2 AVRO deleted\nu 1 3 AVRO deleted"),
     ] {
         assert_eq!(schema(words).good().stdout.trim_end().replace('\t', " "), output, "{words}");
     }

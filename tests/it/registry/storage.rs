@@ -36,6 +36,8 @@ fn concurrent_instances_give_out_nothing_twice_while_brokers_are_killed() {
     place.cluster(&format!("up -d -n 3 --port auto --set {LONG_SESSION} --set {ONE_COORDINATOR} --set log.cleaner.backoff.ms=50")).good();
     let brokers = place.status()["brokers"].as_str().unwrap().to_owned();
     let registries = [(); 3].map(|()| Registry::start(&brokers));
+    let configs = place.words("topic config get _schemas").good().stdout;
+    assert!(configs.contains("min.insync.replicas\t2") && configs.contains("flush.messages\t1\t"), "{configs}");
     let (count, done) = (AtomicUsize::new(0), AtomicBool::new(false));
     let write = |writer: usize| {
         let mut acknowledged = Vec::new();
@@ -199,6 +201,7 @@ fn schemas_stay_readable_without_the_topic_or_the_brokers() {
     place.words(&format!("topic create _schemas -b {}", node.address())).good();
     assert_eq!(registry.register("a", &record_with("second"))["error_code"], 50001);
     until("the diagnosis", LONG, || registry.get("/schemas/ids/2")["message"].as_str()?.contains("recreated").then_some(()));
+    assert_eq!(registry.register("a", &record_with("first"))["error_code"], 50001);
     node.kill();
     assert_eq!(registry.get(EVERYTHING), json!([first]));
 }

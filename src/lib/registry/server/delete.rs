@@ -38,11 +38,13 @@ pub fn version(state: &State, request: &Request) -> ApiResult<Reply> {
 fn records(state: &State, subject: &str, targets: &[&StoredVersion], permanent: bool) -> ApiResult<Vec<Record>> {
     settings::check_writable(state, subject)?;
     for target in targets {
-        if let Some(referrer) = state.referrers(target).find(|referrer| !targets.iter().any(|target| std::ptr::eq(*target, *referrer))) {
+        // A soft-deleted schema is still served by id, so its references must keep their meaning.
+        if let Some(referrer) =
+            state.referrers(target, permanent).find(|referrer| !targets.iter().any(|target| std::ptr::eq(*target, *referrer)))
+        {
             let by = format!("version {} of '{}'", referrer.version, referrer.subject);
-            return Err(
-                Code::Referenced.with(format!("version {} of '{subject}' is referenced by {by}; delete that first", target.version))
-            );
+            let how = if permanent { "permanently delete" } else { "delete" };
+            return Err(Code::Referenced.with(format!("version {} of '{subject}' is referenced by {by}; {how} that first", target.version)));
         }
     }
     if permanent {

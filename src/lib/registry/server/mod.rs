@@ -123,6 +123,10 @@ async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), Registry
     let [partition] = &topic.partitions[..] else {
         return Err(RegistryStartError::Topic(format!("topic '{name}' must have one partition, but has {}", topic.partitions.len())));
     };
+    let replicas = partition.replicas.len();
+    if config.replicas.is_none() && replicas < client.cluster().brokers.len().min(3) {
+        tracing::warn!(target: "klog::registry", "topic '{name}' has replication factor {replicas}; raise it with 'klog topic replicas'");
+    }
     let configs = client.admin().topic_configs(name.as_str()).await?;
     if configs.iter().any(|entry| entry.name == "cleanup.policy" && entry.value.as_ref().is_some_and(|policy| policy.contains("delete"))) {
         let fix = format!("klog topic config set {name} cleanup.policy=compact");
@@ -133,7 +137,9 @@ async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), Registry
 
 async fn create_topic(client: &Client, config: &RegistryServerConfig) -> Result<(), ClientError> {
     let replicas = config.replicas.unwrap_or(client.cluster().brokers.len().clamp(1, 3) as i16);
-    let configs = [("cleanup.policy", "compact"), ("unclean.leader.election.enable", "false")];
+    // If an acknowledged record were lost, its id would be given out again.
+    let mut configs = vec![("cleanup.policy", "compact"), ("unclean.leader.election.enable", "false"), ("flush.messages", "1")];
+    configs.extend((replicas >= 3).then_some(("min.insync.replicas", "2")));
     let configs = configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let topic = NewTopic { name: config.topic.to_string(), partitions: Some(1), replicas: Some(replicas), configs, ..NewTopic::default() };
     match client.admin().create_topics(&[topic], false).await?.pop() {

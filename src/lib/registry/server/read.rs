@@ -60,7 +60,7 @@ pub fn schema_text(state: &State, request: &Request) -> ApiResult<Reply> {
 pub fn referenced_by(state: &State, request: &Request) -> ApiResult<Reply> {
     let version = request.version()?;
     let target = state.version(&request.subject(state), version, version != Version::Latest)?;
-    request.page(state.referrers(target).map(|stored| stored.id).collect::<BTreeSet<_>>())
+    request.page(state.referrers(target, false).map(|stored| stored.id).collect::<BTreeSet<_>>())
 }
 
 pub fn latest_with_metadata(state: &State, request: &Request) -> ApiResult<Reply> {

@@ -236,9 +236,11 @@ impl<'a> Candidate<'a> {
             return StoredVersion { subject: self.subject, version, deleted: false, ..stored.clone() };
         }
         let mut guid = self.definition.guid("");
-        // One text can be both an Avro schema and a JSON Schema.
-        if self.state.with_guid(guid).any(|stored| !self.has_same_schema(stored)) {
-            guid = self.definition.guid(&id.to_string());
+        // One text can be both an Avro schema and a JSON Schema, and its references can mean other schemas in another context.
+        let has_references = !self.definition.text.references.is_empty();
+        if self.state.with_guid(guid).any(|stored| !self.has_same_schema(stored) || (has_references && stored.context() != self.context()))
+        {
+            guid = self.definition.guid(&format!("{}:{id}", self.context()));
         }
         StoredVersion { subject: self.subject, version, id, guid, deleted: false, definition: self.definition }
     }

@@ -112,6 +112,9 @@ impl Api {
         if is_immutable && let Ok(reply) = self.store.run(handler, &request).await {
             return Ok(reply);
         }
+        if head.method.is_safe() {
+            return self.store.run_or_stale(handler, &request).await;
+        }
         // Most registrations repeat a known schema, and need no transaction.
         let reply = self.store.run_current(handler, &request).await?;
         if reply.records.is_empty() { Ok(reply) } else { self.writer.write(&self.store, handler, &request).await }

@@ -106,9 +106,9 @@ impl State {
         self.by_guid.range((guid, 0)..=(guid, Sequence::MAX)).map(|(_, sequence)| &self.versions[sequence])
     }
 
-    /// The versions that reference `target` and are not deleted.
-    pub fn referrers<'a>(&'a self, target: &'a StoredVersion) -> impl Iterator<Item = &'a StoredVersion> {
-        self.all().filter(|stored| !stored.deleted).filter(|stored| {
+    /// The versions that reference `target`. `deleted` includes soft-deleted ones.
+    pub fn referrers<'a>(&'a self, target: &'a StoredVersion, deleted: bool) -> impl Iterator<Item = &'a StoredVersion> {
+        self.all().filter(move |stored| deleted || !stored.deleted).filter(|stored| {
             let mut references = stored.definition.text.references.iter();
             references
                 .any(|reference| reference.version == target.version && qualify(stored.context(), &reference.subject) == target.subject)

@@ -18,7 +18,7 @@ use crate::types::{Offset, TopicPartition};
 const CONCURRENT_HANDLERS_MAX: u32 = 16;
 /// How long a read waits for the brokers before it is served from memory.
 const STALE_READ_AFTER: Duration = Duration::from_secs(2);
-/// How much longer it waits if the response from memory would be an error.
+/// How long a request waits for them if it cannot be served from memory.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 const FETCH_BACKOFF: Duration = Duration::from_secs(1);
 
@@ -60,15 +60,20 @@ impl Store {
         tokio::task::spawn_blocking(move || handler(&state, &request)).await.map_err(|error| Code::Internal.with(error.to_string()))?
     }
 
-    /// Runs a handler after reading what other instances have committed.
+    /// Runs a read after catching up with what other instances have committed.
     ///
     /// Without the brokers, only a success is served from memory: "not found" could be wrong, and clients cache it.
-    pub async fn run_current(&self, handler: Handler, request: &Arc<Request>) -> ApiResult<Reply> {
+    pub async fn run_or_stale(&self, handler: Handler, request: &Arc<Request>) -> ApiResult<Reply> {
         let is_current = matches!(timeout(STALE_READ_AFTER, self.sync()).await, Ok(Ok(())));
         let reply = self.run(handler, request).await;
         if is_current || reply.is_ok() {
             return reply;
         }
+        self.run_current(handler, request).await
+    }
+
+    /// Runs a handler after catching up, or fails.
+    pub async fn run_current(&self, handler: Handler, request: &Arc<Request>) -> ApiResult<Reply> {
         let timed_out = |_| Code::Store.with(format!("cannot read {}: the brokers did not respond in time", self.tp));
         timeout(SYNC_TIMEOUT, self.sync()).await.map_err(timed_out)??;
         self.run(handler, request).await
