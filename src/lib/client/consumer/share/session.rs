@@ -65,6 +65,8 @@ struct Locks {
     tp: TopicPartition,
     /// The fetch id of each offset that the caller has not acknowledged.
     held: BTreeMap<i64, u64>,
+    /// The held offsets for which no renewal has failed.
+    renewable: BTreeSet<i64>,
     /// Unsent acknowledgements: the last offset and the type, by first offset.
     pending: BTreeMap<i64, (i64, i8)>,
     /// If the request in flight names this partition, the number of records that it accepts or rejects.
@@ -84,6 +86,7 @@ impl Session {
         let (Origin { partition, fetch_id, .. }, offset) = (delivery.origin, delivery.offset().get());
         if let Some(locks) = self.locks.get_mut(&partition).filter(|locks| locks.held.get(&offset) == Some(&fetch_id)) {
             locks.held.remove(&offset);
+            locks.renewable.remove(&offset);
             locks.pending.insert(offset, (offset, outcome as i8));
         }
     }
@@ -92,6 +95,7 @@ impl Session {
     pub fn release_all(&mut self) {
         self.assigned.clear();
         for locks in self.locks.values_mut() {
+            locks.renewable.clear();
             let held = std::mem::take(&mut locks.held);
             locks.pending.extend(held.into_keys().map(|offset| (offset, (offset, AcknowledgeType::Release as i8))));
         }
@@ -102,7 +106,7 @@ impl Session {
         if self.in_flight.is_some() || self.epoch == OPEN_EPOCH {
             return None;
         }
-        if self.locks.values().all(|locks| locks.held.is_empty()) {
+        if self.locks.values().all(|locks| locks.renewable.is_empty()) {
             self.renew_at = None;
         }
         // Renewals go separately, because one expired lock fails all acknowledgements for its partition.
@@ -129,7 +133,13 @@ impl Session {
         (self.fetch_id, self.in_flight) = (fetch_id, Some(InFlight::Fetch { records_max }));
         self.locks.retain(|key, locks| self.assigned.contains_key(key) || !locks.is_empty());
         for (key, tp) in &self.assigned {
-            self.locks.entry(*key).or_insert_with(|| Locks { tp: tp.clone(), held: BTreeMap::new(), pending: BTreeMap::new(), sent: None });
+            self.locks.entry(*key).or_insert_with(|| Locks {
+                tp: tp.clone(),
+                held: BTreeMap::new(),
+                renewable: BTreeSet::new(),
+                pending: BTreeMap::new(),
+                sent: None,
+            });
         }
         let previous = std::mem::replace(&mut self.fetched, self.assigned.keys().copied().collect());
         let forget = |&(topic_id, index): &PartitionKey| RequestForgottenTopic { topic_id, partitions: vec![index] };
@@ -174,8 +184,9 @@ impl Session {
                 .find(|result| result.partition_index == *index)
                 .map_or((ErrorCode::UnknownServerError.code(), None), |result| (result.error_code, result.error_message.clone()));
             if let Err(error) = ClientError::check(|| locks.tp.to_string(), code, message) {
-                if self.in_flight == Some(InFlight::Renew) {
-                    count = std::mem::take(&mut locks.held).len();
+                if self.in_flight == Some(InFlight::Renew) && error.code() != Some(ErrorCode::RequestTimedOut) {
+                    // The locks may still be valid, for example if the group disables renewal, so they can still be acknowledged.
+                    count = std::mem::take(&mut locks.renewable).len();
                 }
                 events.extend(locks.unconfirmed(count, &error));
             }
@@ -232,6 +243,7 @@ impl Locks {
             // If the lock of an earlier delivery has expired, this one replaces it.
             self.pending.remove(&delivery.offset().get());
             self.held.insert(delivery.offset().get(), origin.fetch_id);
+            self.renewable.insert(delivery.offset().get());
         }
         self.pending.extend(records.gaps(&data.acquired_records).into_iter().map(|(first, last)| (first, (last, GAP))));
         Ok(records)
@@ -240,7 +252,7 @@ impl Locks {
     /// Returns the renewals or the pending acknowledgements, if there are any, with adjacent ones merged.
     fn send(&mut self, is_renewal: bool) -> Option<Vec<AcknowledgementBatch>> {
         let (count, ranges) = match is_renewal {
-            true => (0, self.held.keys().map(|offset| (*offset, (*offset, RENEW))).collect()),
+            true => (0, self.renewable.iter().map(|offset| (*offset, (*offset, RENEW))).collect()),
             false => (self.pending_count(), std::mem::take(&mut self.pending)),
         };
         let mut batches: Vec<AcknowledgementBatch> = Vec::new();

@@ -136,8 +136,12 @@ fn corrupt_responses_are_errors_and_never_gaps() {
 #[test]
 fn locks_are_renewed_until_that_fails() {
     let mut script = Script::new(1, 0);
-    script.acquire_two();
-    for (request, code) in [("0@1 renew 0-1[4]", ErrorCode::None), ("0@2 renew 0-1[4]", ErrorCode::InvalidRecordState)] {
+    let deliveries = script.acquire_two();
+    for (request, code) in [
+        ("0@1 renew 0-1[4]", ErrorCode::None),
+        ("0@2 renew 0-1[4]", ErrorCode::RequestTimedOut),
+        ("0@3 renew 0-1[4]", ErrorCode::InvalidRecordState),
+    ] {
         script.now += Duration::from_secs(9);
         script.expect(&[]);
         script.now += Duration::from_secs(1);
@@ -147,6 +151,8 @@ fn locks_are_renewed_until_that_fails() {
     assert!(matches!(script.state.next_event(), Ok(Some(ShareEvent::Unconfirmed { count: 2, .. }))));
     script.now += Duration::from_secs(10);
     script.expect(&[]);
+    script.state.acknowledge(&deliveries[0], Accept);
+    script.expect(&["0@4 ack 0-0[1]"]);
 }
 
 #[test]
