@@ -26,6 +26,7 @@ mod cli_produce;
 mod cli_records;
 mod cli_schemas;
 mod cli_scripts;
+mod cli_share;
 mod cli_silence;
 mod cli_slow_reader;
 mod cli_terminal;

@@ -77,7 +77,7 @@ pub const VERB: Verb = Verb {
     ],
     flags: &[
         plains("from", "TOPIC", "Topics to consume").live(Live::Topics),
-        many("topic", "TOPIC", "Same as the TOPIC argument (repeatable)").short('t').live(Live::Topics).secondary(),
+        many("topic", "TOPIC", "Same as the TOPIC argument (repeatable)").short('t').live(Live::Topics),
         switch("regex", "Treat topic names as regular expressions\nEach must match a whole name.").short('r'),
         one("partitions", "N,…", "Only these partitions, e.g. 0,1,5-7").short('p'),
         one("group", "GROUP", "Join this consumer group and commit offsets").short('g').live(Live::Groups),
@@ -89,7 +89,13 @@ pub const VERB: Verb = Verb {
             .secondary(),
         one("share", "GROUP", "Join this share group and acknowledge records\nSee Share groups below.").live(Live::Groups).named(),
         one("exec", "COMMAND", "With --share, run COMMAND for each record\nExit status 0 accepts the record; any other releases it."),
-        one("jobs", "N", "Run up to N commands at a time [default: 1]").short('j').secondary(),
+        one("jobs", "N", "Run up to N commands at a time [default: 1]").short('j'),
+        one(
+            "retry-delay",
+            "DURATION",
+            "Wait after a failed command [default: 200ms]\nThe delay doubles with each further failure, up to 30s.",
+        )
+        .secondary(),
         many(
             "offset",
             "POSITION",
@@ -112,7 +118,8 @@ pub const VERB: Verb = Verb {
              By default, records are printed as they arrive. The merge waits for every partition that may have an older record: up to \
              200 ms for an idle partition and 5 s for an unresponsive leader. With an end (-e), it waits for all partitions.",
         )
-        .choices(&["time"]),
+        .choices(&["time"])
+        .secondary(),
         switch("exit", "Exit at the current end of the partitions").short('e'),
         many(
             "deserializer",
@@ -140,7 +147,8 @@ pub const VERB: Verb = Verb {
              Each result is one line; strings are quoted only with -J. An error in the expression stops the command.",
         ),
         one("value", "TYPE", "With -J, print values as text (default) or json\n'json' embeds JSON values instead of quoting them.")
-            .choices(&["text", "json"]),
+            .choices(&["text", "json"])
+            .secondary(),
         one("key-delimiter", "DELIM", "Print the key and DELIM before each value").short('K'),
         one("delimiter", "DELIM", "Record delimiter [default: \\n]").short('D'),
         switch("null", "Print null keys and values (tombstones) as NULL").short('Z'),

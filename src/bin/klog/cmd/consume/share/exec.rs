@@ -6,6 +6,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::process::{ExitStatus, Stdio};
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use klog::client::{AcknowledgeType, ConsumerRecord, ShareDelivery, ShareRecords};
@@ -14,6 +15,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 
+use super::ShareOptions;
 use super::queue::Queue;
 use crate::cmd::consume::printer::Printer;
 use crate::exit::Failure;
@@ -26,6 +28,8 @@ const NO_SHELL: &str = "cannot start /bin/sh for --exec";
 const PREFIX: &str = "KLOG_RECORD_";
 /// The space for key and headers. Linux guarantees 128 KiB for all arguments and variables.
 const VARIABLE_BYTES_MAX: usize = 64 << 10;
+/// The retry delay does not grow beyond this.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// Has the shell parse the command without running it. A syntax error would otherwise fail every record until it is archived.
 pub fn check_syntax(command: &str) -> anyhow::Result<()> {
@@ -36,22 +40,35 @@ pub fn check_syntax(command: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs up to `jobs` commands at a time. Always waits for the running ones before it returns.
-pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>, command: &str, jobs: usize) -> anyhow::Result<()> {
-    let mut workers = Workers { command, printer, running: JoinSet::new(), failed: BTreeSet::new(), error: None };
+/// Runs up to `-j` commands at a time. Always waits for the running ones before it returns.
+pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>, command: &str, options: &ShareOptions) -> anyhow::Result<()> {
+    let mut workers = Workers {
+        command,
+        printer,
+        running: JoinSet::new(),
+        delayed: Vec::new(),
+        retry_delay: options.retry_delay,
+        consecutive_failures: 0,
+        failed: BTreeSet::new(),
+        error: None,
+    };
     while queue.is_open() && workers.error.is_none() {
         // The commands inherit stdout, so they would all fail.
         if is_abandoned(&io::stdout()) {
             workers.note(Err(io::Error::from(io::ErrorKind::BrokenPipe).into()));
             break;
         }
-        let free = jobs.saturating_sub(workers.running.len());
+        for job in workers.delayed.extract_if(.., |job| job.since.elapsed() >= job.delay) {
+            queue.consumer.acknowledge(&[job.delivery], AcknowledgeType::Release);
+            queue.record_activity();
+        }
+        let busy = workers.running.len() + workers.delayed.len();
         let result = tokio::select! {
             biased;
             Some(job) = workers.running.join_next() => workers.finish(queue, job?),
-            records = queue.poll(free) => match records {
+            records = queue.poll(options.jobs.saturating_sub(busy)) => match records {
                 Ok(Some(records)) => workers.start(&records),
-                Ok(None) if workers.running.is_empty() => queue.check_end().await,
+                Ok(None) if busy == 0 => queue.check_end().await,
                 Ok(None) => Ok(()),
                 Err(error) => Err(error.into()),
             },
@@ -60,6 +77,7 @@ pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>, command: &str, job
     }
     let mut can_poll = true;
     while !workers.running.is_empty() {
+        queue.consumer.acknowledge(&Vec::from_iter(workers.delayed.drain(..).map(|job| job.delivery)), AcknowledgeType::Release);
         tokio::select! {
             Some(job) = workers.running.join_next() => {
                 let result = workers.finish(queue, job?);
@@ -79,6 +97,9 @@ struct Workers<'a> {
     command: &'a str,
     printer: Printer<'a>,
     running: JoinSet<FinishedJob>,
+    delayed: Vec<DelayedRelease>,
+    retry_delay: Duration,
+    consecutive_failures: u32,
     /// The records whose last attempt in this process failed. Kept only if the run is bounded.
     failed: BTreeSet<(TopicPartition, Offset)>,
     /// The first error that ends the run.
@@ -89,6 +110,13 @@ struct FinishedJob {
     tp: TopicPartition,
     delivery: ShareDelivery,
     status: io::Result<ExitStatus>,
+}
+
+/// A failed record keeps its lock and its slot for a while. Otherwise a short outage would use up the attempts of the whole backlog.
+struct DelayedRelease {
+    delivery: ShareDelivery,
+    since: Instant,
+    delay: Duration,
 }
 
 impl Workers<'_> {
@@ -131,9 +159,13 @@ impl Workers<'_> {
         }
         if status.success() {
             queue.consumer.acknowledge(&[delivery], AcknowledgeType::Accept);
+            self.consecutive_failures = 0;
             self.failed.remove(&(tp, offset));
         } else {
-            queue.consumer.acknowledge(&[delivery], AcknowledgeType::Release);
+            self.consecutive_failures = self.consecutive_failures.saturating_add(1);
+            let failures = self.consecutive_failures.max(delivery.count().unsigned_abs().into());
+            let delay = self.retry_delay.saturating_mul(2_u32.saturating_pow(failures - 1)).min(RETRY_DELAY_MAX.max(self.retry_delay));
+            self.delayed.push(DelayedRelease { delivery, since: Instant::now(), delay });
             queue.talk.warn(format!("the command failed ({status}) on delivery {} of {tp}, offset {offset}", delivery.count()));
             self.failed.extend(queue.is_bounded().then_some((tp, offset)));
         }

@@ -35,7 +35,7 @@ pub fn run(matches: &ArgMatches, share: &ShareOptions, mut options: Options, tal
     let mut queue = Queue::new(&session.client, consumer, &share.group, topics, &options, Stop::install(talk)?, talk);
     session.wait(async {
         let result = match &share.command {
-            Some(command) => exec::run(&mut queue, Printer::new(&options, false), command, share.jobs).await,
+            Some(command) => exec::run(&mut queue, Printer::new(&options, false), command, share).await,
             None => print::run(&mut queue, Printer::new(&options, talk.headers)).await,
         };
         queue.close(result).await

@@ -1,5 +1,7 @@
 //! Validates the flags of `klog consume --share`.
 
+use std::time::Duration;
+
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use klog::toolkit::format::offset_expr::{OffsetExpr, parse_range};
@@ -9,10 +11,11 @@ use klog::toolkit::format::time::now_ms;
 use crate::cmd::consume::options::{Look, Options};
 use crate::exit::Failure;
 use crate::exit::advice::word;
-use crate::flags::{number, property, text, texts};
+use crate::flags::{duration, number, property, text, texts};
 
 /// Each running command needs two file descriptors, and the usual limit is 1024.
 const JOBS_MAX: usize = 256;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The flags that cannot be combined with `--share`, and why.
 const CONFLICTS: &[(&str, &str)] = &[
@@ -27,18 +30,19 @@ const CONFLICTS: &[(&str, &str)] = &[
     ("grep", "records that do not match would be lost to the whole group"),
 ];
 
-/// The values of `--share`, `--exec` and `-j`.
+/// The values of `--share`, `--exec`, `-j` and `--retry-delay`.
 pub struct ShareOptions {
     pub group: String,
     pub command: Option<String>,
     pub jobs: usize,
+    pub retry_delay: Duration,
 }
 
 impl ShareOptions {
     /// Returns `None` without `--share`.
     pub fn read(matches: &ArgMatches) -> Result<Option<ShareOptions>, Failure> {
         let is_given = |flag| matches.value_source(flag) == Some(ValueSource::CommandLine);
-        for (flag, required) in [("jobs", "exec"), ("exec", "share")] {
+        for (flag, required) in [("jobs", "exec"), ("retry-delay", "exec"), ("exec", "share")] {
             if is_given(flag) && !is_given(required) {
                 return Err(Failure::usage(format!("--{flag} requires --{required}")).hint("use --share GROUP --exec COMMAND [-j N]"));
             }
@@ -72,12 +76,15 @@ impl ShareOptions {
         if !(1..=JOBS_MAX).contains(&jobs) {
             return Err(Failure::usage(format!("-j must be between 1 and {JOBS_MAX}")));
         }
-        Ok(Some(ShareOptions { group: group.to_owned(), command: command.map(str::to_owned), jobs }))
+        let retry_delay = duration(matches, "retry-delay")?.unwrap_or(RETRY_DELAY);
+        Ok(Some(ShareOptions { group: group.to_owned(), command: command.map(str::to_owned), jobs, retry_delay }))
     }
 
     /// Adapts the printer's options. It must not skip records before `-o N`, and a command gets the exact bytes.
     pub(super) fn adapt(&self, matches: &ArgMatches, options: &mut Options) {
         options.range.to = None;
+        // Automatic decoding on a terminal tolerates errors, and would make a command's input depend on klog's stdout.
+        options.decoding.take_if(|_| !matches.contains_id("deserializer"));
         if self.command.is_none() {
             return;
         }

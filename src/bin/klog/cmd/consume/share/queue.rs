@@ -184,7 +184,7 @@ impl<'a> Queue<'a> {
             let (start, lag) = offsets.get(tp).map_or((None, None), |offset| (offset.start, offset.lag));
             lag == Some(0)
                 || ends.of(tp).is_some_and(|(log_start, end)| start.max(Some(log_start)) >= Some(end))
-                || (lag.is_none() && idle_for >= UNKNOWN_LAG_WAIT)
+                || (start.is_none() && idle_for >= UNKNOWN_LAG_WAIT)
         };
         Ok(ends.partitions().all(is_drained))
     }

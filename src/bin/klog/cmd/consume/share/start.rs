@@ -16,49 +16,78 @@ use crate::output::report::list_of;
 
 const RESET_CONFIG: &str = "share.auto.offset.reset";
 
-/// Stores start offsets for the group's new topics. `from` takes precedence over the group's config, and that over `auto.offset.reset`.
+/// Stores start offsets for the group's new topics, unless the group's config already decides where they start.
 pub async fn initialize(client: &Client, group: &str, topics: &[TopicName], from: Option<OffsetExpr>, talk: Talk) -> anyhow::Result<()> {
-    let admin = client.admin();
-    let new = new_topics(&admin, group, topics).await.map_err(explain_unsupported)?;
-    if from.is_some() && new.len() < topics.len() {
+    let (admin, cluster) = (client.admin(), client.cluster());
+    let known = admin.share_group_offsets(group).await.map_err(explain_unsupported)?;
+    let (old, new): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(|topic| known.keys().any(|tp| tp.topic == *topic));
+    if from.is_some() && !old.is_empty() {
         talk.note(format!("resuming share group '{group}'; -o applies only to topics that it has not consumed before"));
+    }
+    let partitions = old.iter().filter_map(|name| cluster.topics.get(name)).flat_map(|topic| topic.partitions.iter().map(|p| topic.tp(p)));
+    let added: Vec<_> = partitions.filter(|tp| !known.contains_key(tp)).collect();
+    if new.is_empty() && added.is_empty() {
+        return Ok(());
+    }
+    let config = match admin.group_configs(group).await {
+        Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => None,
+        result => result?.into_iter().find(|entry| entry.name == RESET_CONFIG),
+    };
+    let configured = match config.as_ref().and_then(|entry| entry.value.as_deref()) {
+        Some("earliest") => Some(OffsetExpr::Start),
+        Some("latest") => Some(OffsetExpr::End),
+        _ => None,
+    };
+    if !added.is_empty() && configured != Some(OffsetExpr::Start) {
+        talk.warn(format!("the group skips existing records in new partitions unless {RESET_CONFIG} is earliest: {}", list_of(added)));
     }
     if new.is_empty() {
         return Ok(());
     }
-    // Describing can be denied because of the other members' topics. The broker checks the type again.
-    let state = GroupState::fetch(&admin, group).await.ok();
-    if let Some(state) = state.as_ref().filter(|state| state.exists() && state.info.kind != GroupKind::Share) {
-        let message = format!("group '{group}' is a {} group, not a share group", state.info.kind.as_str());
-        return Err(Failure::failed("group_type", message).hint("choose another name for --share").into());
-    }
-    // Configs need their own ACLs, which a consumer may lack.
-    let configs = admin.group_configs(group).await.ok();
-    let is_configured = configs.map(|all| all.iter().any(|entry| entry.name == RESET_CONFIG && entry.source == ConfigSource::Group));
-    if from.is_none() && is_configured == Some(true) {
+    let is_new_group = check_type(&admin, group).await?;
+    let is_set = config.as_ref().map(|entry| entry.source == ConfigSource::Group);
+    let start = first_edge(OffsetRange { from, to: None }, client.config().consumer.offset_reset, false);
+    if from.is_none() && start == OffsetExpr::Start && is_set == Some(true) {
         return Ok(());
     }
-    let start = first_edge(OffsetRange { from, to: None }, client.config().consumer.offset_reset, false);
     match store(client, group, &new, start).await {
         // Members that start together race here, and the first one wins.
         Err(error) if error.code() == Some(ErrorCode::NonEmptyGroup) => {
             let missing = new_topics(&admin, group, &new).await?;
-            if !missing.is_empty() && start != OffsetExpr::End {
-                let message = format!("cannot set the start offsets of {}: share group '{group}' has active members", list_of(missing));
-                let hint = format!("stop them, or omit -o after running: klog group config set {} {RESET_CONFIG}=earliest", word(group));
-                return Err(Failure::failed("group_active", message).hint(hint).into());
+            if missing.is_empty() || configured == Some(start) {
+                return Ok(());
             }
+            let message = format!("cannot set the start offsets of {}: share group '{group}' has active members", list_of(missing));
+            let hint = format!("stop them, or omit -o after running: klog group config set {} {RESET_CONFIG}=earliest", word(group));
+            return Err(Failure::failed("group_active", message).hint(hint).into());
         }
         result => result?,
     }
+    if is_set.is_none() {
+        talk.warn(format!("not authorized to read the group's {RESET_CONFIG}; it applies only to partitions that are added later"));
+    }
     // With the broker's default, `latest`, the group would skip the first records of partitions that are added later.
-    if start == OffsetExpr::Start && is_configured == Some(false) && state.is_some_and(|state| !state.exists()) {
+    if is_new_group && is_set == Some(false) {
         let change = AlterConfig { name: RESET_CONFIG.to_owned(), op: AlterOp::Set("earliest".to_owned()) };
         if let Err(error) = admin.alter_group_configs(group, &[change], false).await {
-            talk.note(format!("cannot set {RESET_CONFIG}, so partitions that are added later start at their end: {error}"));
+            talk.warn(format!("cannot set {RESET_CONFIG}, so partitions that are added later start at their end: {error}"));
         }
     }
     Ok(())
+}
+
+/// Fails if the group has another type. Returns whether it has yet to be created.
+async fn check_type(admin: &Admin, group: &str) -> anyhow::Result<bool> {
+    let state = match GroupState::fetch(admin, group).await {
+        // Other members use topics that this principal may not describe. The broker still checks the type.
+        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => return Ok(false),
+        result => result?,
+    };
+    if state.exists() && state.info.kind != GroupKind::Share {
+        let message = format!("group '{group}' is a {} group, not a share group", state.info.kind.as_str());
+        return Err(Failure::failed("group_type", message).hint("choose another name for --share").into());
+    }
+    Ok(!state.exists())
 }
 
 /// Fetches the start and end offsets of all partitions of `topics`.
