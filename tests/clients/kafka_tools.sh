@@ -62,6 +62,13 @@ succeeds "groups --delete-offsets" at groups --delete-offsets --group "$T-g" --t
 succeeds "groups --delete" at groups --delete --group "$T-g"
 check "groups --list after it" "" "$(listed groups)"
 
+# --- share groups
+succeeds "share-groups --reset-offsets" at share-groups --reset-offsets --group "$T-s" --topic "$T" --to-earliest --execute
+check "share-groups --list" "$T-s" "$(listed share-groups)"
+check "share-groups --describe: partitions and lag" "4 1000" "$(at share-groups --describe --group "$T-s" | awk -v t="$T" '$2 == t { n++; lag += $5 } END { print n, lag }')"
+check "share-groups --delete-offsets" 1 "$(at share-groups --delete-offsets --group "$T-s" --topic "$T" | grep -c Successful)"
+check "share-groups --delete" 1 "$(at share-groups --delete --group "$T-s" | grep -c 'was successful')"
+
 # --- delete-records
 end=$(at get-offsets --topic "$T" --time -1 --partitions 0 | awk -F: '{ print $3 }')
 echo "{\"partitions\": [{\"topic\": \"$T\", \"partition\": 0, \"offset\": $end}], \"version\": 1}" >"$W/delete.json"

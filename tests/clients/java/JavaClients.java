@@ -248,7 +248,7 @@ public class JavaClients {
             eq(List.copyOf(get(admin.deleteAcls(List.of(rule.toFilter())).all())), List.of(rule), "deleted");
             eq(get(admin.describeAcls(rule.toFilter()).values()).size(), 0, "left");
         });
-        try { check("share group (KIP-932), or a clean refusal", (Body) Class.forName("ShareGroup").getDeclaredConstructor().newInstance()); } catch (ClassNotFoundException e) { /* not compiled: the client is older */ }
+        try { check("share group (KIP-932)", (Body) Class.forName("ShareGroup").getDeclaredConstructor().newInstance()); } catch (ClassNotFoundException e) { /* not compiled: the client is older */ }
         int ok = 0, bad = 0;
         System.out.println("broker " + broker + "; kafka-clients " + org.apache.kafka.common.utils.AppInfoParser.getVersion() + ", java " + System.getProperty("java.version"));
         for (Check c : checks) {
