@@ -410,8 +410,12 @@ fn configure(matches: &ArgMatches, talk: Talk, given: Given<'_>, named: Named) -
         set_property(&mut client, key, value)?;
     }
     let lacks_user = client.security.username.is_empty() && client.security.mechanism != Some(LoginMechanism::OAuthBearer);
-    if let Some(user) = generated_user.filter(|_| lacks_user) {
-        (client.security.username, client.security.password) = user;
+    if let Some((user, generated)) = generated_user.filter(|_| lacks_user) {
+        client.security.username = user;
+        // KLOG_SASL_PASSWORD alone is probably meant for another cluster.
+        if saved_password.is_empty() && property(matches, "sasl.password").is_none() {
+            client.security.password = generated;
+        }
     }
     if client.security.login && !client.security.username.is_empty() {
         let used = client.security.password.reveal();

@@ -151,6 +151,8 @@ fn client_properties(state: &ClusterState, brokers: &str, url_of: &dyn Fn(Servic
         let (module, user_option, password_option) = if options.uses_oauth() {
             common += &format!("sasl.oauthbearer.token.endpoint.url={}\n", url_of(Service::Issuer).unwrap_or_default());
             java += &format!("sasl.login.callback.handler.class={PACKAGE}.oauthbearer.OAuthBearerLoginCallbackHandler\n");
+            // The default validator of Kafka 4.3 needs jose4j, which kafka-clients does not bring.
+            java += &format!("sasl.oauthbearer.jwt.validator.class={PACKAGE}.oauthbearer.ClientJwtValidator\n");
             librdkafka += "sasl.oauthbearer.method=oidc\n";
             librdkafka += &format!("sasl.oauthbearer.client.id={USER}\nsasl.oauthbearer.client.secret={password}\n");
             ("oauthbearer.OAuthBearer", "clientId", "clientSecret")

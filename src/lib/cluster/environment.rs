@@ -136,6 +136,7 @@ impl Environment {
 
     fn parse(text: &str, path: &Path) -> Result<(Description, Environment), String> {
         let file: ClusterFile = description::parse_yaml(text)?;
+        let has_acls = file.acls.is_some();
         let environment = Environment {
             changes: file.option_changes()?,
             path: path.to_owned(),
@@ -146,7 +147,7 @@ impl Environment {
         };
         environment.validate()?;
         let ClusterFile { name, nodes, port, data, mut settings, mut topics, .. } = file;
-        if !environment.acls.is_empty() {
+        if has_acls {
             settings.entry(AUTHORIZER.to_owned()).or_insert_with(|| "StandardAuthorizer".to_owned());
         }
         for seed in &environment.seeds {

@@ -28,6 +28,7 @@ const DATA: &str = "data";
 const SECRET: &str = "secret";
 const LOCK: &str = "lock";
 const OPTIONS: &str = "options.json";
+pub const GRANTS: &str = "grants";
 pub const SEEDING: &str = "seeding";
 const NAME_LEN_MAX: usize = 64;
 /// How long a command waits for another one's turn to end: as long as a start takes at most as a rule, and a little.
@@ -354,7 +355,7 @@ pub fn random_secret() -> io::Result<String> {
 fn is_own(name: &str) -> bool {
     let name = name.strip_suffix(".tmp").unwrap_or(name);
     let of_node = name.strip_prefix("node-").and_then(|name| name.strip_suffix(".log"));
-    [STATE, DATA, SECRET, LOCK, OPTIONS, SEEDING].contains(&name)
+    [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING].contains(&name)
         || Service::owns_file(name)
         || of_node.is_some_and(|id| id.parse::<i32>().is_ok())
 }

@@ -9,7 +9,7 @@ use std::process::Stdio;
 use tokio::process::Command;
 
 use super::environment::{AUTHORIZER, command_line};
-use super::home::{SEEDING, at};
+use super::home::{GRANTS, SEEDING, at};
 use super::probe::{self, Address};
 use super::{Cluster, ClusterError, ClusterState, Environment, NodeState, Process, Service, process, recover, spawn};
 use crate::client::{Client, Isolation, OffsetSpec, PartitionInfo};
@@ -17,6 +17,17 @@ use crate::os::end_with_us;
 use crate::types::{Offset, TopicName, TopicPartition};
 
 impl Environment {
+    /// Records the file's users and ACLs, and describes those that only the previous file had. They remain in the cluster.
+    pub fn record_grants(&self, cluster: &Cluster) -> Result<Vec<String>, ClusterError> {
+        let users = self.users.iter().map(|user| format!("user create {}", user.name));
+        let current: Vec<String> = users.chain(self.acls.iter().map(|acl| acl.arguments().join(" "))).collect();
+        let previous = cluster.home.read_text(GRANTS)?.unwrap_or_default();
+        if !(current.is_empty() && previous.is_empty()) {
+            cluster.home.write_private(GRANTS, &current.join("\n"))?;
+        }
+        Ok(previous.lines().map(str::to_owned).filter(|grant| !current.contains(grant)).collect())
+    }
+
     /// Checks that the cluster has the options that the file relies on.
     pub(super) fn check(&self, state: &ClusterState) -> Result<(), ClusterError> {
         let lacks_authorizer = |node: &Process| !recover::settings_in(&process::command_line(node.pid)).contains_key(AUTHORIZER);

@@ -219,6 +219,7 @@ impl Cluster {
     ) -> Result<(), ClusterError> {
         let wanted = &self.state.options.services;
         if let Some(before) = before {
+            self.check_service_ports()?;
             // A service reads the brokers, credentials and the URLs of earlier services only at its start.
             let connection = |state: &ClusterState| (state.brokers(), state.security(), state.options.expose.clone());
             let is_current = |service: &Service| {
@@ -230,6 +231,22 @@ impl Cluster {
             self.start_service(*service, program, undo).await?;
         }
         credentials::write_client_files(&self.home, &self.state)
+    }
+
+    /// Finds a requested port that is in use before any working service is stopped for it.
+    fn check_service_ports(&self) -> Result<(), ClusterError> {
+        let running = Service::ALL.into_iter().filter_map(|service| self.home.record(service)).filter(|record| record.process.lives());
+        let own_ports: Vec<u16> = running.map(|record| record.address.port()).collect();
+        for (service, port) in &self.state.options.services {
+            if let Some(port) = port.filter(|port| !own_ports.contains(port))
+                && ports::take(self.service_address(*service).ip(), port).is_err()
+            {
+                return Err(self
+                    .state
+                    .invalid(&format!("port {port} is in use or not permitted; choose another with --with {service}:PORT")));
+            }
+        }
+        Ok(())
     }
 
     async fn start_service(&self, service: Service, program: &Path, undo: &mut Undo) -> Result<(), ClusterError> {

@@ -23,7 +23,7 @@ pub struct Listener {
     /// Who logs in by PLAIN there, in place of the cluster's users.
     pub declared: Option<DeclaredUsers>,
     /// Present if OAUTHBEARER is enabled.
-    pub tokens: Option<TokenValidator>,
+    pub tokens: Option<Arc<TokenValidator>>,
     /// How they speak TLS; without it they do not.
     pub tls: Option<Tls>,
 }
@@ -36,7 +36,7 @@ impl Listener {
             let (protocol, settings) = (Protocol::of(&config.settings, &name)?, settings_of(&config.settings, &name));
             let sasl = if protocol.logs_in { sasl_of(&settings)? } else { Vec::new() };
             let declared = declared_in(&settings, &name)?.filter(|_| sasl.contains(&LoginMechanism::Password(SaslMechanism::Plain)));
-            let tokens = sasl.contains(&LoginMechanism::OAuthBearer).then(|| TokenValidator::new(&settings));
+            let tokens = sasl.contains(&LoginMechanism::OAuthBearer).then(|| TokenValidator::new(&settings).map(Arc::new));
             let tokens = tokens.transpose().map_err(|why| StartError::Failed(format!("listener {name}: {why}")))?;
             let tls = protocol.has_tls.then(|| Tls::read(settings)).transpose().map_err(StartError::Tls)?;
             Ok(Arc::new(Listener { name, advertise, sasl, declared, tokens, tls }))

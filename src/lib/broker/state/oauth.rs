@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::access::jwt::{ExpectedClaims, KeySet, TokenError};
 use crate::access::{Password, jaas_options};
@@ -21,16 +21,18 @@ const JWKS_BYTES_MAX: u64 = 1 << 20;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limits the requests to the issuer that clients can cause with forged tokens.
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// How long a client waits for a periodic refresh before the cached keys are used.
+const REFRESH_WAIT_MAX: Duration = Duration::from_secs(1);
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// The token config and cached keys of a listener.
 pub struct TokenValidator {
     expected: ExpectedClaims,
-    source: Arc<KeySource>,
+    source: KeySource,
     refresh_interval: Duration,
     cache: watch::Sender<Cache>,
     /// When the last load began. Held during a load, so that concurrent clients share one.
-    loading: Mutex<Instant>,
+    loading: Arc<Mutex<Instant>>,
 }
 
 struct Cache {
@@ -69,17 +71,22 @@ impl TokenValidator {
             clock_skew: Duration::from_secs(number("sasl.oauthbearer.clock.skew.seconds")?),
         };
         let cache = watch::Sender::new(Cache { keys: Arc::default(), refresh_at: now, is_failing: false });
-        let validator = TokenValidator { expected, source: Arc::new(source), refresh_interval, cache, loading: Mutex::new(now) };
+        let validator = TokenValidator { expected, source, refresh_interval, cache, loading: Arc::new(Mutex::new(now)) };
         validator.store(loaded);
         Ok(validator)
     }
 
     /// Returns the token's user, and how much longer the token is accepted.
-    pub async fn validate(&self, token: &str) -> Result<(String, Duration), TokenError> {
+    pub async fn validate(self: &Arc<Self>, token: &str) -> Result<(String, Duration), TokenError> {
         let received = Instant::now();
         let keys = || Arc::clone(&self.cache.borrow().keys);
         if self.cache.borrow().refresh_at <= received {
-            self.reload(received).await;
+            let wait = match self.source {
+                KeySource::File(_) => FETCH_TIMEOUT,
+                KeySource::Url(..) if self.cache.borrow().is_failing => Duration::ZERO,
+                KeySource::Url(..) => REFRESH_WAIT_MAX,
+            };
+            timeout(wait, self.reload(received)).await.unwrap_or_default();
         }
         let mut claims = keys().verify(token);
         // The issuer may have added a key, or replaced one under the same id.
@@ -90,20 +97,22 @@ impl TokenValidator {
         self.expected.check(&claims?, jiff::Timestamp::now().as_duration().as_secs_f64())
     }
 
-    /// Returns once a load that began after `since` has ended.
-    async fn reload(&self, since: Instant) {
-        let mut last_began = self.loading.lock().await;
+    /// Returns once a load that began after `since` has ended. A load continues if the caller stops waiting.
+    async fn reload(self: &Arc<Self>, since: Instant) {
+        let mut last_began = Arc::clone(&self.loading).lock_owned().await;
         if since < *last_began {
             return;
         }
-        if matches!(*self.source, KeySource::Url(..)) {
+        if matches!(self.source, KeySource::Url(..)) && last_began.elapsed() < FETCH_INTERVAL_MIN {
             sleep_until(*last_began + FETCH_INTERVAL_MIN).await;
         }
-        let (began, source) = (Instant::now(), Arc::clone(&self.source));
-        if let Some(loaded) = spawn_blocking_isolated("loading the JWKS", move || source.load()).await {
-            self.store(loaded);
-        }
-        *last_began = began;
+        *last_began = Instant::now();
+        let validator = Arc::clone(self);
+        let load = move || {
+            validator.store(validator.source.load());
+            drop(last_began);
+        };
+        spawn_blocking_isolated("loading the JWKS", load).await;
     }
 
     /// Keeps the previous keys if the load failed, and logs the first failure in a row.

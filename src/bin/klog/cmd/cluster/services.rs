@@ -85,11 +85,17 @@ pub fn note_access(state: &ClusterState, talk: Talk) {
     }
 }
 
-/// Warns if other machines may be able to connect without authentication.
+/// Warns if other machines may be able to connect without authentication, or to read passwords despite TLS.
 pub fn warn_if_open(state: &ClusterState, talk: Talk) {
-    if let Some(ip) = state.options().exposed_ip().filter(|ip| !ip.is_loopback() && state.options().sasl.is_none()) {
+    let options = state.options();
+    let Some(ip) = options.exposed_ip().filter(|ip| !ip.is_loopback()) else { return };
+    if options.sasl.is_none() {
         let address = if ip.is_unspecified() { "this machine".to_owned() } else { ip.to_string() };
         talk.warn(format!("anyone who can reach {address} can use the cluster; require authentication with --sasl"));
+    } else {
+        for service in options.services.keys().filter(|service| **service != Service::Console) {
+            talk.warn(format!("the {service} is exposed over plain HTTP, so clients send it their passwords unencrypted"));
+        }
     }
 }
 

@@ -59,6 +59,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             talk.warn(format!("the cluster had no state file: {}", crate::exit::cluster::SETTINGS_GO));
         }
         let state = up.cluster.state().clone();
+        // The cluster is up even if the record cannot be written.
+        for grant in plan.anew.then(|| environment.record_grants(&up.cluster).unwrap_or_default()).into_iter().flatten() {
+            talk.warn(format!("'{grant}' is no longer in the file but was not undone; use 'klog user delete' or 'klog acl remove'"));
+        }
         if let Some(kept) = &kept {
             tell_dropped(kept, &plan, talk);
             tell_lowered(kept, &state, talk);
@@ -95,6 +99,12 @@ fn plan(matches: &ArgMatches, mut described: Description) -> anyhow::Result<Plan
     let home = Home::named(&name).map_err(failure)?;
     advice::is_about(&home, Some(&name), usual_brokers);
     let unset = unset(matches, &home)?;
+    // ACLs in a file imply the authorizer, but removing them from the file must not allow everything.
+    if let Some(mut saved) = home.read().ok().flatten().filter(|saved| saved.options().sasl.is_some())
+        && let Some((key, class)) = saved.settings.remove_entry("authorizer.class.name")
+    {
+        described.settings.entry(key).or_insert(class);
+    }
     // Flags count more than a file, also where they take something away.
     for settings in described.nodes.iter_mut().flatten().map(|node| &mut node.settings).chain([&mut described.settings]) {
         settings.retain(|key, _| !unset.contains(key));
