@@ -13,7 +13,7 @@ pub fn area(points: &[(f64, f64)], width: u32, label: fn(f64) -> String) -> Resu
         let root = SVGBackend::with_string(&mut svg, (width, 150)).into_drawing_area();
         let mut chart = ChartBuilder::on(&root)
             .margin_top(8)
-            .margin_right(16)
+            .margin_right(28)
             .x_label_area_size(22)
             .y_label_area_size(56)
             .build_cartesian_2d(-oldest..0.0, 0.0..highest * 1.15)

@@ -65,3 +65,16 @@ pub fn quote(word: &str) -> String {
         _ => shell_quote(word),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_cannot_act_as_flags_or_control_a_terminal() {
+        let command = |name| CommandLine::new("group reset", " -b host".to_owned()).arg(name).flag("--to", "-1").flag("-t", "").to_string();
+        assert_eq!(command("a $b"), "klog group reset 'a $b' --to=-1 -b host");
+        assert_eq!(command("-y"), "klog group reset --to=-1 -b host -- -y");
+        assert_eq!(command("\x03ls\n"), r"klog group reset $'\x03ls\n' --to=-1 -b host");
+    }
+}

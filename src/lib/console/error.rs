@@ -1,5 +1,6 @@
 //! Errors and warnings as a page shows them.
 
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use axum::http::StatusCode;
@@ -61,6 +62,10 @@ impl PageError {
                 PageError::new(StatusCode::BAD_GATEWAY, "Cannot authenticate to the brokers", message)
             }
             (_, Some(ClusterAuthorizationFailed | GroupAuthorizationFailed | TopicAuthorizationFailed)) => PageError::forbidden(message),
+            (ClientError::NoBroker { tried }, _) if !tried.is_empty() => {
+                let attempts = BTreeSet::from_iter(tried.iter().map(|attempt| format!("{}: {}", attempt.address, attempt.reason)));
+                PageError::unavailable("Cannot reach the brokers", Vec::from_iter(attempts).join("\n"))
+            }
             (ClientError::NoBroker { .. } | ClientError::Timeout { .. }, _) => PageError::unavailable("Cannot reach the brokers", message),
             _ if error.is_retriable() => PageError::unavailable("The cluster is unavailable", message),
             _ => PageError::new(StatusCode::BAD_REQUEST, "The request failed", message),

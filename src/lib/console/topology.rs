@@ -5,7 +5,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::Console;
-use crate::client::{Admin, Client, ClientError, Cluster, Isolation, TopicInfo, Topics};
+use super::error::{PageError, Result};
+use crate::client::{Admin, Client, Cluster, Isolation, TopicInfo, Topics};
 use crate::cluster::{self, ClusterState};
 use crate::toolkit::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::types::BrokerId;
@@ -13,8 +14,14 @@ use crate::types::BrokerId;
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Fetches metadata that lists only live brokers and replicas, and names the active controller if there is one.
-pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Result<Cluster, ClientError>> {
+pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Result<Cluster>> {
     Box::pin(async move {
+        if local_state(console).is_some_and(|state| state.living().is_empty()) {
+            return Err(PageError::unavailable(
+                "The cluster is down",
+                "No node is running. Start the nodes on the Cluster page, or with 'klog cluster up -d'.",
+            ));
+        }
         let admin = console.client().await?.admin();
         // This also moves the client away from an isolated broker, whose metadata is stale.
         let quorum = tokio::time::timeout(QUORUM_TIMEOUT, admin.describe_quorum()).await;

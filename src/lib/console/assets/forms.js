@@ -95,6 +95,10 @@ function editorClicked(form, target) {
   } else if (target.closest("[data-remove]")) {
     target.closest(".header")?.remove();
     find("#add-header").focus();
+  } else if (target.closest(".null-note")) {
+    const editor = target.closest(".editor") ?? form;
+    /** @type {HTMLSelectElement} */ (find("select", editor)).value = "text";
+    find("textarea", editor).focus();
   } else {
     return;
   }

@@ -65,7 +65,7 @@ export async function refresh() {
     setText("#stale", "");
   } catch (error) {
     if (signal.aborted) return;
-    if (region) setText("#stale", `Showing the last known state and retrying: ${messageOf(error)}`);
+    if (region) setText("#stale", `Showing the last known state and retrying.\n${messageOf(error)}`);
     else setText("#error", messageOf(error));
   }
   schedule();

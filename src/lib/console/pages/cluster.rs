@@ -25,8 +25,8 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     let (cluster, unreachable) = match topology::fetch(console, Topics::All).await {
         Ok(cluster) => (cluster, None),
         // The buttons that start the nodes must stay available.
-        Err(error) if console.config.local.is_some() => (Cluster::default(), Some(error.to_string())),
-        Err(error) => return Err(error.into()),
+        Err(error) if console.config.local.is_some() => (Cluster::default(), Some(error.message)),
+        Err(error) => return Err(error),
     };
     let records = console.history.samples().records.points();
     let bytes = console.history.samples().bytes.points();

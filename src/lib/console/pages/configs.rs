@@ -69,8 +69,14 @@ fn describe(entry: &ConfigEntry) -> Value {
         "fallback": value_after(entry, &AlterOp::Delete),
         "source": source,
         "read_only": entry.read_only,
-        "documentation": entry.documentation,
+        "documentation": entry.documentation.as_deref().map(without_markup),
     })
+}
+
+/// Removes the HTML tags from Kafka's config documentation, which the page would show as text.
+fn without_markup(text: &str) -> String {
+    let tag = regex::Regex::new(r"</?(a|b|br|code|em|i|li|p|ul)\b[^<>]*>").expect("the pattern is valid");
+    tag.replace_all(&text.replace("<li>", " ").replace("<p>", " "), "").into_owned()
 }
 
 /// Restates a duration or a size in a larger unit.
