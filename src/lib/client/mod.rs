@@ -367,7 +367,9 @@ impl Client {
                 answered => return answered,
             }
         }
-        tried.dedup();
+        // A bootstrap server is usually also a known broker.
+        let mut seen = BTreeSet::new();
+        tried.retain(|attempt| seen.insert((attempt.address.clone(), attempt.reason.clone())));
         // One that is reached and slow is more to the point than those that are not there.
         Err(late.unwrap_or(ClientError::NoBroker { tried }))
     }
