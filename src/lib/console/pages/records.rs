@@ -148,6 +148,7 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
     let file_name = format!("{}.{}", query.topic, request.text("format"));
     let write = move |output: &Output| {
         let mut scanner = Scanner::new(&console, &query, output)?;
+        scanner.is_strict = true;
         let ranges = match output.wait(Box::pin(query.ranges(&scanner.client)))?? {
             (ranges, None) => ranges,
             (_, Some(unavailable)) => return Err(unavailable.into()),
@@ -165,7 +166,6 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
             }
             if chunk.len() < EXPORT_CHUNK_BYTES { Ok(()) } else { output.send(std::mem::take(&mut chunk)) }
         })?;
-        scanner.check_registry()?;
         output.send(chunk)
     };
     Ok(render::download(&file_name, scan::spawn(&request.console, EXPORT_TIME_MAX, write).await?))

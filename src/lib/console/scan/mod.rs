@@ -20,7 +20,6 @@ use tokio::time::Instant;
 use super::Console;
 use super::error::{PageError, Result};
 use crate::client::{Client, Consumer, Event, Fetched, TimestampType};
-use crate::registry::serdes::SerdeError;
 use crate::toolkit::format::filter::RecordFilter;
 use crate::toolkit::format::jsonl::{self, Embed};
 use crate::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
@@ -88,6 +87,8 @@ pub async fn spawn(console: &Console, limit: Duration, scan: impl FnOnce(&Output
 /// Finds the records that match a query.
 pub struct Scanner<'a> {
     pub client: Client,
+    /// Makes decoding and jq errors fail the scan, for output that cannot carry a warning.
+    pub is_strict: bool,
     output: &'a Output,
     consumer: Consumer,
     decoder: Decoder,
@@ -111,15 +112,27 @@ impl<'a> Scanner<'a> {
         let mut consumer = Consumer::new(&client);
         consumer.give_up_after(Some(NO_LEADER_TIMEOUT));
         let decoder = Decoder::new(console, query.topic.as_str(), query.raw);
-        Ok(Scanner { client, output, consumer, decoder, filter, jq, pending: Vec::new(), pending_lines: Vec::new(), jq_error: None })
+        Ok(Scanner {
+            client,
+            is_strict: false,
+            output,
+            consumer,
+            decoder,
+            filter,
+            jq,
+            pending: Vec::new(),
+            pending_lines: Vec::new(),
+            jq_error: None,
+        })
     }
 
-    /// Fails if the registry has failed, so that records were left undecoded.
-    pub fn check_registry(&self) -> Result<()> {
-        match &self.decoder.error {
-            Some(SerdeError::Registry(error)) => Err(error.clone().into()),
-            _ => Ok(()),
-        }
+    fn check_strict(&self) -> Result<()> {
+        let message = match (&self.jq_error, &self.decoder.error) {
+            (Some(error), _) if self.is_strict => format!("the jq expression failed at {error}\nto skip such records, use try (EXPR)"),
+            (_, Some(error)) if self.is_strict => format!("cannot decode a record: {error}\nto export the stored bytes, check Raw"),
+            _ => return Ok(()),
+        };
+        Err(PageError::invalid(message))
     }
 
     pub fn warnings(&self) -> impl Iterator<Item = String> {
@@ -134,6 +147,7 @@ impl<'a> Scanner<'a> {
         self.output.wait(Box::pin(self.consumer.assign_ranges(&unread)))??;
         let mut first_timestamps = BTreeMap::new();
         while !unread.is_empty() {
+            self.check_strict()?;
             match self.output.wait(self.consumer.poll(POLL_INTERVAL))?? {
                 Some(Event::Records(fetched)) => {
                     let Some(range) = unread.get(fetched.tp()) else { continue };
@@ -159,6 +173,7 @@ impl<'a> Scanner<'a> {
             }
         }
         self.run_jq(sink)?;
+        self.check_strict()?;
         Ok(first_timestamps)
     }
 
@@ -174,8 +189,8 @@ impl<'a> Scanner<'a> {
         if self.jq.is_none() {
             return sink(&view, embed, None);
         }
-        let embed = if matches!(embed, Embed::Key | Embed::Both) { Embed::Both } else { Embed::Value };
-        jsonl::write(&mut self.pending_lines, &view, embed);
+        let input_embed = if matches!(embed, Embed::Key | Embed::Both) { Embed::Both } else { Embed::Value };
+        jsonl::write(&mut self.pending_lines, &view, input_embed);
         self.pending.push((OwnedRecord::of(&view), embed));
         if self.pending_lines.len() >= JQ_BATCH_BYTES { self.run_jq(sink) } else { Ok(()) }
     }
