@@ -1,0 +1,59 @@
+// Node faults in a local cluster, as the replica picture and the cluster overview show them.
+
+import assert from "node:assert/strict";
+import { check, context, eventually, klog, numbered, open, page, press, produce, shows } from "./harness.mjs";
+
+export async function faultChecks({ origin, prefix }) {
+  await check("killing a leader shows the election and the catch-up", async () => {
+    const topic = `${prefix}-failover`;
+    klog(`topic create ${topic} -p 1 -r 3`);
+    produce(topic, numbered(5));
+    await open(`${origin}/topics/${topic}`);
+    await shows(".replica b", /^5 5 5$/);
+    const leader = await page.getAttribute("[data-role=leader]", "data-node");
+    await press(`Kill node ${leader}`);
+    await page.locator(`[data-role=leader]:not([data-node="${leader}"])`).waitFor();
+    produce(topic, numbered(20));
+    await shows(`[data-node="${leader}"]`, /offline Last seen 5 20 behind/);
+
+    // Below min.insync.replicas the high watermark stops, so the log ends move ahead of it.
+    klog(`topic config set ${topic} min.insync.replicas=3`);
+    const end = await eventually(async () => {
+      const offset = klog(`produce ${topic} --acks 1 --report %o`, "uncommitted\n");
+      const end = Number(offset) + 1;
+      await shows("[data-role=leader] b", new RegExp(`^${end}$`));
+      assert.ok(Number(await page.locator("#partition-0 b").first().textContent()) < end);
+      return end;
+    });
+    await press(`Start node ${leader}`);
+    await shows("#partition-0 b", new RegExp(`^${end} ${end} ${end} ${end}$`));
+    await shows(".stats", /healthy/);
+  });
+
+  await check("the overview charts throughput, and pauses, isolates and heals nodes", async () => {
+    await open(origin);
+    await page.locator(".chart polygon").nth(1).waitFor();
+    for (const [fault, state, repair] of [["Pause", "paused", "Resume"], ["Isolate", "isolated", "Heal"]]) {
+      await press(`${fault} node 1`);
+      await shows("#node-1", new RegExp(state));
+      await shows(".stats", /2 of 3.*Node [23]/);
+      await press(`${repair} node 1`);
+      await shows(".stats", /3 of 3/);
+    }
+  });
+
+  await check("pages report that the brokers are down, and recover", async () => {
+    await open(origin);
+    klog("cluster kill 1 2 3");
+    const tab = await context.newPage();
+    await eventually(async () => assert.equal((await tab.goto(`${origin}/groups`)).status(), 503));
+    assert.match(await tab.textContent("#error"), /127\.0\.0\.1/);
+    await shows(".heading", /unreachable/);
+    for (const node of [1, 2, 3]) {
+      await press(`Start node ${node}`);
+      await shows(`#node-${node}`, /Kill/);
+    }
+    await tab.getByRole("heading", { name: "Groups", exact: true }).waitFor();
+    await tab.close();
+  });
+}

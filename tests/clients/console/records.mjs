@@ -1,0 +1,148 @@
+// Browsing, searching, tailing, producing and exporting records.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import {
+  check, consume, field, follow, jsonLines, klog, numbered, open, page, press, produce, runShownCommand, send, shows, submit, texts,
+} from "./harness.mjs";
+
+const HTML = `</textarea></code><img src=x onerror="window.ran=1"><script>window.ran=1</script>`;
+const AWKWARD = [
+  { key: HTML, value: HTML, headers: [{ name: HTML, value: HTML }] },
+  { key: null, value: "", headers: [] },
+  { key: "", value: null, headers: [] },
+  { key: "=1+1", value: '{"id":9223372036854775807,"price":1.10}', headers: [] },
+  {
+    key: "\n it's é\n",
+    value_b64: "AP+ACg0=",
+    headers: [{ name: "a", value: null }, { name: "a", value: "" }, { name_b64: "/w==", value: "x\r\ny" }, { name: "", value: "\u0000" }],
+  },
+];
+
+const contents = (record) => Object.fromEntries(Object.entries(record).filter(([name]) => /^(key|value|headers)/.test(name)));
+
+export async function listed(column = ".key") {
+  await page.locator("#records[data-state=done]").waitFor();
+  return texts(`#rows ${column}`);
+}
+
+async function download(name) {
+  const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name }).click()]);
+  return readFileSync(await file.path());
+}
+
+export async function recordChecks({ origin, prefix }) {
+  const [many, odd, copies, live] = ["many", "odd", "copies", "live"].map((name) => `${prefix}-${name}`);
+  const records = (topic, params) => open(`${origin}/topics/${topic}/records?${new URLSearchParams(params)}`);
+  const epoch = Date.now() - 3_600_000;
+  klog(`topic create ${many} -p 3`);
+  klog(`topic create ${odd} ${copies} ${live} -p 1`);
+  const stamped = numbered(120).map((record, n) => ({ ...record, timestamp: epoch + n * 1000, headers: [{ name: "trace", value: `t${n}` }] }));
+  // The transaction leaves a marker at the end of each partition.
+  produce(many, stamped, ["--txn", prefix, "-z", "zstd"]);
+  klog(`consume ${many} -c 120`);
+  produce(odd, AWKWARD);
+
+  await check("pages list each record once, newest first", async () => {
+    await records(many);
+    const keys = await listed();
+    while (await page.locator("#older").isVisible()) {
+      await follow("Older");
+      keys.push(...(await listed()));
+    }
+    assert.deepEqual(keys, stamped.map(({ key }) => key).reverse());
+  });
+
+  await check("searches and ranges find what their command finds", async () => {
+    await records(many);
+    await page.selectOption("#search-in", "key");
+    await field("Expression").fill("^k11[89]$");
+    await submit("Search");
+    assert.deepEqual(await listed(), ["k119", "k118"]);
+    for (const [topic, params, expected] of [
+      [many, { in: "value", q: `"n":7}|it's $(false)` }, ["k7"]],
+      [many, { in: "header", q: "trace:^t0$" }, ["k0"]],
+      [many, { in: "jq", q: "select(.value.n == 5) # comment" }, ["k5"]],
+      [many, { from: new Date(epoch + 10_000).toISOString(), to: `@${epoch + 12_000}` }, ["k11", "k10"]],
+      [odd, { partition: 0, from: "-2", to: "4" }, ["=1+1"]],
+      [many, { q: "absent" }, []],
+    ]) {
+      await records(topic, params);
+      assert.deepEqual(await listed(), expected);
+      assert.deepEqual(jsonLines(await runShownCommand()).map(({ key }) => key).sort(), expected.toSorted());
+    }
+    await page.getByText("No matching records").waitFor();
+    await records(many, { from: "soon" });
+    await shows("#scan-error", /invalid position 'soon'/);
+  });
+
+  await check("HTML stays text, numbers stay exact, and null, empty and binary differ", async () => {
+    await records(odd);
+    assert.deepEqual(await listed(".value"), ["hex00 ff 80 0a 0d", AWKWARD[3].value, "null", "empty", HTML]);
+    for (const row of await page.locator("summary").all()) await row.click();
+    await page.locator(".record-detail").nth(4).waitFor();
+    await shows(".record-detail", /0000 00 ff 80 0a 0d.*"id": 9223372036854775807, "price": 1\.10/);
+    assert.deepEqual(await texts(".record:last-child :is(pre, dt, dd)"), [HTML, HTML, HTML, HTML]);
+    assert.equal(await page.locator("main img, main script").count(), 0);
+    await records(odd, { in: "jq", q: ".value.id | values" });
+    assert.deepEqual(await listed(".value"), ["jq9223372036854775807"]);
+    await shows("#scan-warnings", /expression fails.*offset 0/);
+  });
+
+  await check("resending to another topic keeps every byte", async () => {
+    for (const offset of AWKWARD.keys()) {
+      await open(`${origin}/topics/${odd}/produce?partition=0&offset=${offset}`);
+      await page.fill("[name=topic]", copies);
+      await shows("#command", new RegExp(`produce ${copies}`));
+      await runShownCommand();
+      await submit("Produce record");
+    }
+    assert.deepEqual(consume(copies).map(contents), AWKWARD.flatMap((record) => [record, record]));
+  });
+
+  await check("the produce form keeps its input after an error", async () => {
+    await open(`${origin}/topics/${copies}/produce`);
+    await page.click(".null-note:visible");
+    await page.keyboard.insertText("k");
+    await field("Value").fill("two\nlines");
+    await press("Add header");
+    await field("Header name").fill("h");
+    await field("Header value encoding").selectOption("hex");
+    await field("Header value").fill("f");
+    await press("Produce record");
+    await shows("form [role=alert]", /invalid header value/);
+    await field("Header value").fill("ff");
+    await submit("Produce record");
+    assert.deepEqual(contents(consume(copies).at(-1)), { key: "k", value: "two\nlines", headers: [{ name: "h", value_b64: "/w==" }] });
+  });
+
+  await check("exports are complete, and CSV has no formulas", async () => {
+    await records(odd);
+    assert.equal(String(await download("JSON lines")), klog(`consume ${odd} -e -J`));
+    assert.match(String(await download("CSV")), /^\ufefftopic,partition,.*,'=1\+1,/s);
+    assert.equal(jsonLines((await send(`${origin}/topics/${many}/export?format=jsonl`)).body).length, 120);
+    assert.match((await send(`${origin}/topics/${odd}/export?format=csv&from=3&to=4&in=jq&q={key}`)).body, /key\n'=1\+1\n$/);
+    assert.equal((await send(`${origin}/topics/${odd}/export?format=jsonl&raw=on&in=jq&q=select(true)`)).body, klog(`consume ${odd} -e -J`));
+    assert.match((await send(`${origin}/topics/${odd}/export?format=jsonl&raw=on&in=jq&q=.value.id`)).body, /failed at partition 0, offset 0/);
+    await open(`${origin}/topics/${odd}/records/0/4`);
+    assert.equal((await download("Download the value")).toString("base64"), AWKWARD[4].value_b64);
+  });
+
+  await check("the live tail follows, pauses and resumes", async () => {
+    await records(live);
+    await page.getByText("No records yet").waitFor();
+    await follow("Live tail");
+    await shows("#scan-status", /Live/);
+    produce(live, [{ value: "one" }]);
+    await shows("#rows .value", /^one$/);
+    produce(live, [{ value: "two" }]);
+    await shows("#rows .value", /^two one$/);
+    await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().includes("/scan")), press("Pause")]);
+    produce(live, [{ value: "three" }]);
+    assert.deepEqual(await texts("#rows .value"), ["two", "one"]);
+    await press("Resume");
+    await shows("#rows .value", /^three two one$/);
+    produce(live, numbered(300), ["--txn", prefix]);
+    await shows("#rows :is(.key, .gap)", /^k299 .* k250 Skipped records/);
+  });
+}
