@@ -135,7 +135,14 @@ fn decode_tagged(codec: &PayloadCodec, mut tagged: Tagged<'_>, out: &mut Vec<u8>
 fn decode_local(local: &LocalSchema, bytes: &[u8], tagged: Option<Tagged<'_>>, out: &mut Vec<u8>) -> Result<bool, SerdeError> {
     let Some(mut tagged) = tagged else { return Ok(local.codec.decode(bytes, out)?) };
     if local.names_message {
-        tagged.take_indexes()?;
+        let (schema, indexes) = (&local.codec.schema, tagged.take_indexes()?);
+        let indexes = if indexes.is_empty() { &[0] } else { indexes.as_slice() };
+        // Indexes that the file lacks are accepted, because it may be an excerpt of the writer's schema.
+        if schema.message_indexes() != Some(indexes)
+            && let Some(other) = schema.message_name(indexes)
+        {
+            return Err(SerdeError::Data(format!("the record holds message {other}; omit #MESSAGE to decode each record as its own type")));
+        }
         return Ok(local.codec.decode(tagged.payload, out)?);
     }
     // Only an Avro payload can itself start with a zero byte.

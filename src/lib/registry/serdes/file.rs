@@ -30,7 +30,7 @@ pub struct FileSelector<'a> {
 pub struct LocalSchema {
     pub(super) codec: PayloadCodec,
     pub(super) is_bare: bool,
-    /// Whether a Protobuf message was named, which overrides the message indexes of records.
+    /// Whether a Protobuf message was named. Records of another message in the file are then errors.
     pub(super) names_message: bool,
 }
 

@@ -28,6 +28,8 @@ enum Source {
     Json,
     /// A scalar directly inside a union wrapper.
     Wrapped,
+    /// A string in a union without a wrapper, which cannot be Avro's JSON encoding.
+    Unwrapped,
     Cell,
     /// A default in the schema: unions have no wrappers, and decimals are bytes.
     Default,
@@ -130,6 +132,7 @@ impl Encoder<'_> {
                 Err(error) => errors.push(error),
             }
         }
+        let source = if source == Source::Json && json.as_str().is_some() { Source::Unwrapped } else { source };
         let is_wrapped = !errors.is_empty();
         let schema = self.schema;
         let is_same_kind = |at: &usize| schema.get(union.branches[*at].type_id).json_kind() == kind_of(json);
@@ -185,7 +188,9 @@ impl Encoder<'_> {
     }
 
     fn mismatch(&self, expected: &Type, json: &Json, source: Source) -> DataError {
+        let is_decimal = matches!(expected, Type::Bytes(_) | Type::Fixed(..)) && expected.json_kind() == JsonKind::Number;
         let hint = match json.as_str() {
+            Some(_) if source != Source::Cell && is_decimal => " (write it as a number, without quotes)",
             Some(text) if source != Source::Cell && Decimal::parse(text).is_some() => " (a string, not a number)",
             Some(_) if matches!(expected, Type::Bytes(Binary::Plain)) => " (each character is one byte, from \\u0000 to \\u00ff)",
             _ => "",
@@ -254,18 +259,34 @@ fn binary(logical: Binary, size: Option<usize>, json: &Json, source: Source) -> 
         Binary::Plain => true,
         _ if source == Source::Cell => false,
         Binary::Uuid | Binary::Duration => true,
+        _ if source == Source::Unwrapped || raw.is_empty() && source != Source::Default => false,
         Binary::Decimal { precision, .. } => Decimal::from_bytes(raw, 0).is_some_and(|decimal| decimal.precision() <= precision),
         Binary::BigDecimal => big_decimal(raw).is_some(),
     });
     if matches!(logical, Binary::Plain) || (source == Source::Default && raw.is_some()) {
         return raw;
     }
-    if raw.is_none() || (text.contains('.') && Decimal::parse(text).is_some()) {
-        return readable(logical, size, json);
+    let Some(raw) = raw else { return readable(logical, size, json) };
+    if matches!(logical, Binary::Uuid | Binary::Duration) {
+        return Some(raw).filter(|raw| source == Source::Wrapped || !raw.iter().all(|byte| matches!(byte, b' '..=b'~')));
     }
-    // Avro's JSON encoding writes logical types as raw bytes. Printable text such as "12" or "n/a" is more likely a
-    // quoted number or a mistake, so it counts as bytes only inside a union wrapper.
-    raw.filter(|raw| source == Source::Wrapped || !raw.iter().all(|byte| matches!(byte, b' '..=b'~')))
+    // The string may be text or the bytes of Avro's JSON encoding, where "12" is 125.94 at scale 2. If in doubt, it is rejected.
+    let has_fraction = raw.windows(3).any(|three| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']));
+    match source {
+        Source::Wrapped => (!has_fraction).then_some(raw),
+        _ if has_fraction && Decimal::parse(text).is_some() => readable(logical, size, json),
+        _ => is_clearly_binary(&raw).then_some(raw),
+    }
+}
+
+/// Returns false for Latin-1 that could be a word or a formatted number, even with a stray control character.
+fn is_clearly_binary(raw: &[u8]) -> bool {
+    let has_digit = raw.iter().any(u8::is_ascii_digit);
+    let has_number = raw.windows(2).any(|pair| matches!(pair, [b'0'..=b'9' | b'.' | b',', b'0'..=b'9']));
+    // A euro sign in the wrong encoding becomes a non-ASCII control character.
+    let is_control = |c: char| c.is_control() && !c.is_whitespace() && (c.is_ascii() || !has_digit);
+    let is_sign_extended = matches!(raw, [0, 0, ..] | [0xff, 0xff, ..]);
+    is_sign_extended || (!has_number && raw.iter().any(|byte| *byte == 0xff || is_control(char::from(*byte))))
 }
 
 /// Converts the readable form of a logical type.

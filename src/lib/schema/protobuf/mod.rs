@@ -19,7 +19,7 @@ use std::sync::{Arc, OnceLock};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use prost_reflect::{FieldDescriptor, FileDescriptor, OneofDescriptor};
+use prost_reflect::{FieldDescriptor, FileDescriptor, MessageDescriptor, OneofDescriptor};
 
 use super::error::excerpt;
 use super::{DataError, Format, Incompatibility, ResolvedReference, Scalars, Schema, SchemaError};
@@ -107,14 +107,20 @@ impl Schema {
             let names: Vec<_> = own().map(|message| message.full_name().to_owned()).collect();
             SchemaError::new(format!("the schema has no message '{name}'; it declares {}", excerpt(&names.join(", "))))
         })?;
-        // A descriptor's path alternates between field numbers and indexes.
-        let message = found.path().iter().skip(1).step_by(2).map(|index| *index as usize).collect();
+        let message = indexes_of(&found);
         Ok(Schema { schema_type: self.schema_type, format: Arc::new(ProtobufSchema { message, ..schema.clone() }) })
     }
 
     /// Returns the position of the selected Protobuf message: its index in the file, then in each enclosing message.
     pub fn message_indexes(&self) -> Option<&[usize]> {
         Some(&self.downcast::<ProtobufSchema>()?.message)
+    }
+
+    /// Returns the full name of the Protobuf message at `indexes`, if the file has one there.
+    pub fn message_name(&self, indexes: &[usize]) -> Option<String> {
+        let file = &self.downcast::<ProtobufSchema>()?.file;
+        let found = file.parent_pool().all_messages().find(|message| message.parent_file() == *file && indexes_of(message) == indexes)?;
+        Some(found.full_name().to_owned())
     }
 
     /// Like [`Self::decode`], for the Protobuf message at `indexes`. An empty list means the first.
@@ -128,6 +134,11 @@ impl Schema {
     pub fn protobuf_imports(text: &str) -> Result<Vec<String>, SchemaError> {
         Ok(source::Source::parse(link::ROOT_NAME, text)?.descriptor.dependency.into_iter().filter(|name| !link::is_builtin(name)).collect())
     }
+}
+
+/// A descriptor's path alternates between field numbers and indexes.
+fn indexes_of(message: &MessageDescriptor) -> Vec<usize> {
+    message.path().iter().skip(1).step_by(2).map(|index| *index as usize).collect()
 }
 
 /// Returns a field's `oneof`, unless the compiler made it for an `optional` field.

@@ -16,6 +16,21 @@ fn record(name: &str, fields: &str) -> String {
 }
 
 #[test]
+fn text_is_not_taken_for_the_bytes_of_a_decimal() {
+    let schema = avro(DECIMAL);
+    let encode = |text: &str| converted(&schema, &serde_json::Value::from(text).to_string(), Scalars::Typed);
+    for text in ["", "\n", "£5", "5\r", "½", "néant", "1\u{a0}000", "\u{80}5", "1.", ".5"] {
+        assert_contains(&encode(text), "expected decimal");
+    }
+    for stray in ('\0'..='\u{100}').filter(|c| !c.is_ascii_digit() && !matches!(c, '-' | '`')) {
+        for text in ["12", "12.00"].iter().flat_map(|number| [format!("{stray}{number}"), format!("{number}{stray}")]) {
+            let result = encode(&text);
+            assert!(result == "12.00" || result.starts_with("expected decimal"), "{text:?}: {result}");
+        }
+    }
+}
+
+#[test]
 fn payloads_print_as_plain_json() {
     let rows = [
         ("`long`", "ffffffffffffffffff01", "-9223372036854775808"),
@@ -87,7 +102,11 @@ fn json_is_encoded_exactly_or_rejected() {
         (DECIMAL, "`12.5`", "12.50"),
         (DECIMAL, "`\\u0004\\u00d2`", "12.34"),
         (&format!("[`null`,{DECIMAL}]"), "{`bytes`:`1`}", "0.49"),
-        (DECIMAL, "`1`", "expected decimal(50,2), found `1` (a string, not a number)"),
+        (DECIMAL, "`1`", "expected decimal(50,2), found `1` (write it as a number, without quotes)"),
+        (SMALL_DECIMAL, "`12`", "12.00"),
+        (&format!("[`null`,{DECIMAL}]"), "`12`", "12.00"),
+        (&format!("[`null`,{DECIMAL}]"), "{`bytes`:`1.`}", "125.90"),
+        (&format!("[`null`,{DECIMAL}]"), "{`bytes`:`1.5`}", "expected decimal.."),
         (DECIMAL, "`12,50`", "expected decimal.."),
         (DECIMAL, "1.005", "expected decimal.."),
         (SMALL_DECIMAL, "100", "expected decimal.."),
