@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use klog::wire::api::k03_metadata::MetadataRequest;
 use tempfile::TempDir;
@@ -320,6 +321,64 @@ fn flags_win_over_variables_which_win_over_the_file() {
 }
 
 #[test]
+fn a_file_cannot_override_which_clients_a_variable_trusts() {
+    for (config, variable) in [
+        ("ssl.client.auth=none", "KAFKA_TLS_CLIENT_AUTH=required"),
+        ("listener.name.ssl.ssl.client.auth=requested", "KAFKA_TLS_SSL_CLIENT_AUTH=required"),
+        ("ssl.truststore.location=other.pem", "KAFKA_TLS_TRUSTSTORE_FILE=%T/ca.pem"),
+    ] {
+        let mut host = with_credentials().file("a.properties", config).spawn("--env -c a.properties", &format!("{KEYSTORE}\n{variable}"));
+        assert!(!host.starts(0) && host.log(0).contains("conflicts with ssl."), "{variable}: {}", host.log(0));
+    }
+    with_credentials()
+        .start(&format!("{KEYSTORE}\nKAFKA_TLS_CLIENT_AUTH=required\nKAFKA_TLS_SSL_CLIENT_AUTH=none"))
+        .serves_a_group(TLS_CLIENT);
+}
+
+#[test]
+fn derived_listeners_use_the_host_of_the_listen_flag() {
+    let variables = "KAFKA_HOST_NAME=127.0.0.2
+        KAFKA_ADVERTISED_LISTENERS=A://localhost:%0,B://localhost:%1
+        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT,B:PLAINTEXT";
+    let host = Host::new().spawn("--env --listen 127.0.0.1:%0", variables).ready();
+    host.shows("config get listeners", &host.expand("B://127.0.0.1:%1"));
+}
+
+#[test]
+fn a_listener_with_an_underscore_reads_a_secret_file() {
+    let host = with_credentials().start(
+        "KAFKA_LISTENERS=MY_CLIENTS://127.0.0.1:%0
+        KAFKA_ADVERTISED_LISTENERS=MY_CLIENTS://localhost:%0
+        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=MY_CLIENTS:SSL
+        KAFKA_SSL_KEYSTORE_FILENAME=%T/localhost.jks
+        KAFKA_SSL_KEYSTORE_CREDENTIALS=%D/store
+        KAFKA_LISTENER_NAME_MY_CLIENTS_SSL_KEY_PASSWORD_FILE=%D/key",
+    );
+    host.serves_a_group(TLS_CLIENT);
+}
+
+#[test]
+fn sasl_failure_delay_and_request_size_are_enforced() {
+    let host = Host::new().start(
+        "KAFKA_LISTENERS=SASL_PLAINTEXT://127.0.0.1:%0
+        KAFKA_SASL_ENABLED_MECHANISMS=PLAIN
+        KAFKA_CLIENT_PASSWORDS=s3cret
+        KAFKA_CONNECTION_FAILED_AUTHENTICATION_DELAY_MS=1000
+        KAFKA_SASL_SERVER_MAX_RECEIVE_SIZE=200",
+    );
+    host.serves_a_group(&sasl("PLAIN", "user", "s3cret"));
+    let start = Instant::now();
+    host.rejects(&sasl("PLAIN", "user", "wrong"));
+    assert!(start.elapsed() >= Duration::from_secs(1));
+    let mut raw = Raw::connect(&host.ports[0].address().to_string()).unwrap();
+    // The broker closes any unauthenticated connection after a minute.
+    raw.set_answer_max(Duration::from_secs(30));
+    raw.send_bytes(&201_u32.to_be_bytes()).unwrap();
+    assert_eq!(raw.read_frame().unwrap(), None);
+    assert_eq!(host.ignored(), "");
+}
+
+#[test]
 fn without_the_flag_variables_are_only_mentioned() {
     let host = Host::new().spawn("--listen 127.0.0.1:%0", "KAFKA_NUM_PARTITIONS=invalid\nKAFKA_BROKERS=a:1").ready();
     assert!(host.log(0).contains("read only with --env: KAFKA_NUM_PARTITIONS\n"), "{}", host.log(0));
@@ -346,6 +405,7 @@ fn unsafe_environments_stop_the_start() {
         (LOOPBACK, "KAFKA_SSL_KEYSTORE_PASWORD=s3cret", "did you mean ssl.keystore.password"),
         (LOOPBACK, "KAFKA_CONFLUENT_AUTHORIZER_ACCESS_RULE_PROVIDERS=a", "could weaken security"),
         (LOOPBACK, "KAFKA_CREATE_TOPIC_POLICY_CLASS_NAME=a.B", "could weaken security"),
+        (LOOPBACK, "KAFKA_CFG_LISTENER_PROTOCOL_MAP=PLAINTEXT:SSL", "could weaken security"),
         (LOOPBACK, "KAFKA_SECURITY_PROTOCOL=SASL_SSL", "no listener uses SSL"),
         (LOOPBACK, "KAFKA_SASL_JAAS_CONFIG=s3cret", "would be ignored"),
         (LOOPBACK, "KAFKA_NUM_PARTITIONS=1 KAFKA_SSL_KEY_PASSWORD=s3cret", "KAFKA_NUM_PARTITIONS: invalid value"),

@@ -18,7 +18,7 @@ const IGNORED: &[(Kind, &str)] = &[
         sasl.kerberos.ticket.renew.window.factor sasl.login.refresh.window.factor sasl.login.refresh.window.jitter"),
     (Kind::Int, "
         add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms alter.log.dirs.replication.quota.window.num
-        alter.log.dirs.replication.quota.window.size.seconds connection.failed.authentication.delay.ms
+        alter.log.dirs.replication.quota.window.size.seconds
         controller.quorum.append.linger.ms controller.quorum.election.backoff.max.ms controller.quorum.fetch.max.bytes
         controller.quorum.fetch.snapshot.max.bytes controller.quorum.request.timeout.ms controller.quorum.retry.backoff.ms
         controller.quota.window.num controller.quota.window.size.seconds delete.records.purgatory.purge.interval.requests
@@ -44,7 +44,7 @@ const IGNORED: &[(Kind, &str)] = &[
         remote.log.manager.thread.pool.size remote.log.metadata.custom.metadata.max.bytes remote.log.reader.max.pending.tasks
         remote.log.reader.threads replication.quota.window.num replication.quota.window.size.seconds sasl.login.connect.timeout.ms
         sasl.login.read.timeout.ms sasl.oauthbearer.assertion.claim.exp.seconds sasl.oauthbearer.assertion.claim.nbf.seconds
-        sasl.oauthbearer.clock.skew.seconds sasl.server.max.receive.size share.coordinator.append.linger.ms
+        sasl.oauthbearer.clock.skew.seconds share.coordinator.append.linger.ms
         share.coordinator.cached.buffer.max.bytes share.coordinator.cold.partition.snapshot.interval.ms
         share.coordinator.load.buffer.size share.coordinator.snapshot.update.records.per.snapshot
         share.coordinator.state.topic.compression.codec share.coordinator.state.topic.prune.interval.ms

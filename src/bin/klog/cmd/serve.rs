@@ -155,7 +155,7 @@ fn config_of(matches: &ArgMatches, environment: &Environment) -> anyhow::Result<
     }
     given.secret = std::env::var(SECRET).ok().filter(|secret| !secret.is_empty()).or(given.secret);
     if container.is_some() {
-        addresses::derive_listeners(&mut config)?;
+        addresses::derive_listeners(&mut config, &given)?;
     }
     take_listeners(&mut config, &mut given)?;
     addresses::apply_legacy(&mut config, &mut given, container.is_some(), &mut ignored)?;

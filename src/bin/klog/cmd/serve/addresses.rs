@@ -8,11 +8,17 @@ use super::ignored::Ignored;
 use super::{CLIENT_PORT, Joining, to_advertised};
 use crate::exit::Failure;
 
-/// With `--env`, binds each advertised port on all interfaces unless `listeners` is set.
-pub fn derive_listeners(config: &mut ServerConfig) -> Result<(), Failure> {
+/// With `--env`, binds each advertised port unless `listeners` is set: on the host of `--listen`, `host.name` or all interfaces.
+pub fn derive_listeners(config: &mut ServerConfig, given: &Joining) -> Result<(), Failure> {
     let settings = &mut config.settings;
     if !settings.contains_key("listeners") && settings.contains_key("advertised.listeners") {
-        let host = settings.get("host.name").map_or(String::new(), |host| bracketed(host));
+        let host = match (config.listen.rsplit_once(':').filter(|_| given.listens), settings.get("host.name")) {
+            // An inherited socket names no host.
+            (Some(("fd", _)), None) => "127.0.0.1".to_owned(),
+            (Some(("fd", _)) | None, Some(host)) => bracketed(host),
+            (Some((host, _)), _) => bracketed(host),
+            (None, None) => String::new(),
+        };
         let bind = |listener: &str| {
             let (name, address) = listener.split_once("://")?;
             Some(format!("{name}://{host}:{}", address.rsplit_once(':')?.1))

@@ -100,7 +100,8 @@ impl Environment {
             return Err(Failure::usage(format!("{name}: klog does not run commands from the environment")).hint("set the value itself"));
         }
         let listeners = self.listener_names(from_file);
-        let mut names: Vec<_> = self.names().map(without_file_suffix).filter_map(|name| Some((name, key_of(name)?))).collect();
+        let mut names: Vec<_> =
+            self.names().map(|name| without_file_suffix(name, &listeners)).filter_map(|name| Some((name, key_of(name)?))).collect();
         // The last variable for a key wins.
         names.sort_by_key(|(name, key)| (alias_of(key).is_none(), name.starts_with("KAFKA_CFG_")));
         let by_key: BTreeMap<String, &str> = names
@@ -155,8 +156,8 @@ fn is_service_link(name: &str, value: &str) -> bool {
         || (name.ends_with("_PORT") && value.split_once("://").is_some_and(|(scheme, _)| is_protocol(scheme)))
 }
 
-fn without_file_suffix(name: &str) -> &str {
-    let is_known = |key: String| start_key(&key).is_some() || alias_of(&key).is_some();
+fn without_file_suffix<'a>(name: &'a str, listeners: &[String]) -> &'a str {
+    let is_known = |key: String| alias_of(&key).is_some() || start_key(&with_listener(key, listeners)).is_some();
     name.strip_suffix("_FILE").filter(|base| key_of(base).is_some_and(is_known)).unwrap_or(name)
 }
 

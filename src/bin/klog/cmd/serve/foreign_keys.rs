@@ -34,7 +34,7 @@ pub fn check(key: &str) -> Result<(), String> {
     }
     match intended_key(key) {
         Some(intended) => Err(format!("unknown config (did you mean {intended}?)")),
-        None if is_override || is_about_security(key) => {
+        None if key.starts_with("listener") || key.contains("protocol.map") || is_about_security(key) => {
             Err("klog does not implement this config, and ignoring it could weaken security; correct it or remove it".to_owned())
         }
         None => Ok(()),

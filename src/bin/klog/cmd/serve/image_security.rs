@@ -1,4 +1,5 @@
-//! Applies the images' users and certificates, which depend on the protocols of the listeners. Explicit broker configs win over them.
+//! Applies the images' users and certificates, which depend on the protocols of the listeners.
+//! Explicit broker configs win over them, but a conflict about which clients to trust is an error.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -136,13 +137,20 @@ impl Image<'_> {
         if !self.environment.is_bitnami() {
             return Ok(());
         }
-        if let Some(own) = self.variable(&format!("KAFKA_TLS_{}_CLIENT_AUTH", listener.to_ascii_uppercase()))? {
-            self.settings.entry(format!("listener.name.{listener}.ssl.client.auth")).or_insert(own);
+        let own_name = format!("KAFKA_TLS_{}_CLIENT_AUTH", listener.to_ascii_uppercase());
+        let own = self.variable(&own_name)?;
+        if let Some(own) = &own {
+            self.settings.entry(format!("listener.name.{listener}.ssl.client.auth")).or_insert_with(|| own.clone());
         }
         // The image defaults to mutual TLS, which Kafka does not apply to SASL_SSL listeners.
         let default = if protocol_of(self.settings, listener).eq_ignore_ascii_case("SSL") { "required" } else { "none" };
         let client_auth = self.variable("KAFKA_TLS_CLIENT_AUTH")?;
         self.set_default(listener, "ssl.client.auth", client_auth.as_deref().unwrap_or(default));
+        let name = if own.is_some() { own_name.as_str() } else { "KAFKA_TLS_CLIENT_AUTH" };
+        let effective = self.config(listener, "ssl.client.auth").unwrap_or_default().trim();
+        if own.or(client_auth).is_some_and(|value| !value.trim().eq_ignore_ascii_case(effective)) {
+            return Err(conflict(name, "ssl.client.auth", listener));
+        }
         if let Some(password) = self.variable("KAFKA_CERTIFICATE_PASSWORD")? {
             for key in ["ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"] {
                 self.set_default(listener, key, &password);
@@ -156,6 +164,11 @@ impl Image<'_> {
         let environment = self.environment;
         let find = |name: &str| environment.bitnami_file(&format!("certs/kafka.{name}"));
         let truststore = self.variable("KAFKA_TLS_TRUSTSTORE_FILE")?.map(PathBuf::from);
+        for key in ["ssl.truststore.location", "ssl.truststore.certificates"] {
+            if truststore.as_deref().zip(self.config(listener, key)).is_some_and(|(path, value)| path != Path::new(value)) {
+                return Err(conflict("KAFKA_TLS_TRUSTSTORE_FILE", key, listener));
+            }
+        }
         if let Some(path) = truststore.or_else(|| find(if is_pem { "truststore.pem" } else { "truststore.jks" }))
             && self.config(listener, "ssl.truststore.certificates").is_none()
         {
@@ -178,6 +191,10 @@ impl Image<'_> {
         }
         Ok(())
     }
+}
+
+fn conflict(variable: &str, key: &str, listener: &str) -> Failure {
+    Failure::usage(format!("{variable} conflicts with {key} on listener {}", listener.to_ascii_uppercase())).hint("remove one of them")
 }
 
 fn read(path: &Path) -> Result<String, Failure> {

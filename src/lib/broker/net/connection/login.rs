@@ -16,6 +16,7 @@ use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::dispatch;
 use crate::broker::api::reply::{Close, Reply, Responder, close_connection};
+use crate::broker::config::listeners::settings_of;
 use crate::broker::state::request_memory::UNCOUNTED_BYTES;
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::CloseReason;
@@ -35,8 +36,7 @@ use super::presence::Presence;
 
 /// How long a login may take.
 const LOGIN_MAX: Duration = Duration::from_secs(60);
-/// How long somebody waits who failed, so that nobody tries many passwords (`connection.failed.authentication.delay.ms`).
-const FAILED_REST: Duration = Duration::from_millis(100);
+const FAILURE_DELAY_MS_DEFAULT: usize = 100;
 
 /// Authenticates a client, and returns when its session expires, if ever. Returns `None` if the connection must be closed.
 pub async fn admit(cx: Context, line: &mut Line) -> Option<(Context, Option<Instant>)> {
@@ -53,7 +53,22 @@ pub async fn renew(cx: &Context, line: &mut Line, inbox: &mut BytesMut, handshak
 async fn visit(cx: &Context, line: &mut Line, inbox: &mut BytesMut, renewal: Option<Bytes>) -> Result<(String, Option<Instant>), Close> {
     let cx = Arc::new(Context { is_at_door: true, ..cx.clone() });
     let lifetime = cx.node.settings().connections_reauth_ms_max.map(Duration::from_millis);
-    let visitor = Visitor { cx, line, inbox, outbox: Outbox::default(), chosen: None, is_known: renewal.is_some(), lifetime };
+    let settings = settings_of(&cx.node.config.settings, &cx.listener.name);
+    let number = |key: &str, default: usize| settings.get(key).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(default);
+    let failure_delay = Duration::from_millis(number("connection.failed.authentication.delay.ms", FAILURE_DELAY_MS_DEFAULT) as u64);
+    let request_bytes_max = number("sasl.server.max.receive.size", limits::LOGIN_BYTES_MAX);
+    drop(settings);
+    let visitor = Visitor {
+        cx,
+        line,
+        inbox,
+        outbox: Outbox::default(),
+        chosen: None,
+        is_known: renewal.is_some(),
+        lifetime,
+        failure_delay,
+        request_bytes_max,
+    };
     tokio::time::timeout(LOGIN_MAX, visitor.log_in(renewal)).await.map_err(|_| Close)?
 }
 
@@ -67,6 +82,9 @@ struct Visitor<'a> {
     is_known: bool,
     /// The session lifetime: `connections.max.reauth.ms`, or less if the token expires earlier.
     lifetime: Option<Duration>,
+    /// Slows down password guessing.
+    failure_delay: Duration,
+    request_bytes_max: usize,
 }
 
 /// How a client logs in.
@@ -164,7 +182,7 @@ impl Visitor<'_> {
                         (user, SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..SaslAuthenticateResponse::default() })
                     }
                     Err(_) => {
-                        tokio::time::sleep(FAILED_REST).await;
+                        tokio::time::sleep(self.failure_delay).await;
                         let text = format!(
                             "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
                             mechanism.name()
@@ -197,7 +215,7 @@ impl Visitor<'_> {
 
     async fn bare(&mut self, chosen: Chosen, message: &[u8]) -> Result<Option<String>, Close> {
         let Ok((user, answer)) = self.step(chosen, message).await else {
-            tokio::time::sleep(FAILED_REST).await;
+            tokio::time::sleep(self.failure_delay).await;
             return Err(Close);
         };
         self.outbox.answers().put_bare(&answer);
@@ -286,7 +304,7 @@ impl Visitor<'_> {
     async fn receive(&mut self) -> Result<Bytes, Close> {
         let prefix = self.read(4).await?.first_chunk().copied().ok_or(Close)?;
         let length = u32::from_be_bytes(prefix) as usize;
-        if limits::LOGIN_BYTES_MAX < length {
+        if self.request_bytes_max < length {
             let is_request = length <= self.cx.node.settings().socket_request_bytes_max;
             return Err(close_connection(&self.cx, if is_request { CloseReason::NoLogin } else { overlong(prefix) }));
         }
