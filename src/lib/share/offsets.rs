@@ -19,7 +19,7 @@ impl ShareGroups {
         if let Some(state) = state {
             let stored = &stored.filter(|stored| stored.state.state_epoch == state.state_epoch).ok_or(ShareError::FencedState)?.state;
             if state.sequence > stored.sequence && (state.start_offset, &state.ranges) != (stored.start_offset, &stored.ranges) {
-                self.write(env, record(state))?;
+                self.write(env, record(PartitionState { log_epoch: leader_epoch, ..state }))?;
             }
             return Ok(None);
         }
@@ -100,7 +100,8 @@ pub fn lag(state: &PartitionState, end_offset: i64) -> Option<i64> {
     Some(lag.max(0))
 }
 
-/// Drops the state of offsets from `log_end` on. After an unclean election or a power loss, new records reuse them.
+/// Drops the state of offsets from `log_end` on, which is where `state.log_epoch` ends in the leader's log. After an unclean election
+/// or a power loss, new records reuse those offsets.
 pub fn truncate(state: &mut PartitionState, log_end: i64) {
     if state.ranges.last().map_or(state.start_offset, |last| last.end_offset) > log_end {
         state.start_offset = state.start_offset.min(log_end);

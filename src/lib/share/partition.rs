@@ -85,7 +85,13 @@ impl SharePartition {
             ranges.push(StateRange { end_offset: run.offsets.end, delivery_count });
         }
         ranges.pop_if(|last| last.delivery_count == 0);
-        PartitionState { state_epoch: self.state_epoch, sequence: self.sequence, start_offset: self.window.start(), ranges }
+        PartitionState {
+            state_epoch: self.state_epoch,
+            sequence: self.sequence,
+            start_offset: self.window.start(),
+            ranges,
+            ..PartitionState::default()
+        }
     }
 
     /// Plans an acquisition, lowest offsets first. Returns `None` if the window is full and nothing in it is available.
@@ -156,13 +162,16 @@ impl SharePartition {
     }
 
     /// Applies all of the batches or none. They must have passed [`validate_acknowledgements`]. Offsets below the start are ignored.
+    ///
+    /// Returns the sequence that must be stored before the response is sent. Renewals need none, because locks are not durable.
     pub fn acknowledge(
         &mut self,
         now: Tick,
         member: &Arc<str>,
         batches: &[AcknowledgementBatch],
         config: &ShareConfig,
-    ) -> Result<(), ShareError> {
+    ) -> Result<i64, ShareError> {
+        let only_renews = batches.iter().flat_map(|batch| &batch.acknowledge_types).all(|kind| *kind == RENEW);
         let (start, mut previous_last) = (self.window.start(), -1);
         let batches = batches.iter().filter(|batch| batch.last_offset >= start);
         for batch in batches.clone() {
@@ -195,7 +204,7 @@ impl SharePartition {
             }
         }
         self.window.compact();
-        Ok(())
+        Ok(if only_renews { 0 } else { self.sequence })
     }
 
     /// Releases all records of a member whose share session has ended.

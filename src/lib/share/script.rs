@@ -97,12 +97,19 @@ impl World {
             }
             ["session", member, epoch, connection, ref changes @ ..] => {
                 let key = SessionKey { group: "g".into(), member: member.into() };
-                let named = |sign| changes.iter().filter_map(move |change| Some((TopicId::ZERO, number(change.strip_prefix(sign)?))));
+                let named = |sign| {
+                    changes
+                        .iter()
+                        .filter_map(move |change| change.strip_prefix(sign))
+                        .flat_map(range)
+                        .map(|index| (TopicId::ZERO, index as i32))
+                };
                 let (added, forgotten) = (named('+').collect(), named('-').collect());
                 let new = self.sessions.update(
                     &key,
                     SessionUpdate { epoch: number(epoch), connection: number(connection), added, forgotten },
                     2,
+                    &|| 4,
                 )?;
                 return Ok(format!("{:?}, {} new", Vec::from_iter(self.sessions.fetch_order(&key).iter().map(|id| id.1)), new.len()));
             }

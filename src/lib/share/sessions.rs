@@ -10,8 +10,10 @@ use crate::types::GroupId;
 pub const OPEN_EPOCH: i32 = 0;
 /// The request epoch that closes a session.
 pub const CLOSE_EPOCH: i32 = -1;
-/// The limit on partitions in all sessions together. They need not exist, because this broker's metadata may lag.
+/// The limit on partitions in all sessions together.
 const PARTITIONS_MAX: usize = 1_000_000;
+/// How many more partitions than the cluster a session may have. Unknown ones are kept, because this broker's metadata may lag.
+const UNKNOWN_PARTITIONS_MAX: usize = 500;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SessionKey {
@@ -44,7 +46,13 @@ struct Session {
 
 impl ShareSessions {
     /// Opens, advances or closes a session. Returns the partitions that are new in it.
-    pub fn update(&mut self, key: &SessionKey, update: SessionUpdate, sessions_max: usize) -> Result<BTreeSet<PartitionId>, ShareError> {
+    pub fn update(
+        &mut self,
+        key: &SessionKey,
+        update: SessionUpdate,
+        sessions_max: usize,
+        cluster_partitions: &dyn Fn() -> usize,
+    ) -> Result<BTreeSet<PartitionId>, ShareError> {
         let SessionUpdate { epoch, connection, mut added, forgotten } = update;
         match (self.sessions.get(key), epoch) {
             (None, OPEN_EPOCH) if self.sessions.len() >= sessions_max => return Err(ShareError::SessionLimit),
@@ -58,6 +66,12 @@ impl ShareSessions {
         }
         if epoch == CLOSE_EPOCH {
             return Ok(BTreeSet::new());
+        }
+        let kept = self.sessions.get(key).map_or(0, |session| session.partitions.len());
+        let excess = (kept + added.len()).saturating_sub(UNKNOWN_PARTITIONS_MAX);
+        if !added.is_empty() && excess > 0 && excess > cluster_partitions() {
+            // The client then opens a new session, which omits any deleted partitions.
+            return Err(if epoch == OPEN_EPOCH { ShareError::SessionLimit } else { ShareError::InvalidSessionEpoch });
         }
         if self.partitions_count + added.len() > PARTITIONS_MAX {
             return Err(ShareError::SessionLimit);

@@ -12,7 +12,7 @@ use super::partition::SimPartition;
 use crate::config::share::ShareConfig;
 use crate::log::ReadFrom;
 use crate::partition::SpanParams;
-use crate::share::{AcquireParams, Environment, Heartbeat, ShareError, ShareGroups, SharePartition};
+use crate::share::{AcquireParams, Environment, Heartbeat, ShareError, ShareGroups, SharePartition, truncate};
 use crate::types::{LeaderEpoch, Offset, Tick, TopicId};
 use crate::wire::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
 use crate::wire::api::k78_share_fetch::{AcknowledgementBatch, AcquiredRecords};
@@ -90,7 +90,16 @@ pub fn receive(run: &mut Run, from: i32, message: ShareMessage, tick: Tick, arou
             };
             coordinator.responses.push((env.part.log().end(), from, ShareMessage::StateResult { call, result }));
         }),
-        ShareMessage::StateResult { call, result } => run.share.leader.as_mut()?.handle_result(call, result, around),
+        ShareMessage::StateResult { call, mut result } => {
+            let leader = run.share.leader.as_mut()?;
+            let driver = run.parts.get_mut(&leader.index)?.driver();
+            if let Ok(Some(state)) = &mut result {
+                let log_end = driver.leader_offsets(Some(leader.epoch)).ok()?.log_end;
+                let epoch_end = driver.end_of_epoch(LeaderEpoch::new(state.log_epoch).unwrap_or(leader.epoch)).ok()?;
+                truncate(state, epoch_end.map_or(log_end, |(_, end)| end).get());
+            }
+            leader.handle_result(call, result, around)
+        }
         ShareMessage::Fetch { partition: index, acknowledgements } => {
             let part = run.parts.get_mut(&index)?;
             let epoch = part.driver().leader_offsets(None).ok()?.leader_epoch;
@@ -159,12 +168,14 @@ impl Leader {
     ) -> Option<(Bytes, Vec<AcquiredRecords>)> {
         let (share, member) = (self.partition.as_mut()?, Arc::from(from.to_string()));
         share.expire_locks(tick.plus_ms(if around.bug == Some(Bug::LockExpiredEarly) { 50 } else { 0 }), &CONFIG);
-        if !batches.is_empty() && share.acknowledge(tick, &member, &batches, &CONFIG).is_ok() {
+        if !batches.is_empty()
+            && let Ok(sequence) = share.acknowledge(tick, &member, &batches, &CONFIG)
+        {
             around.checks.share_acknowledged(self.state_epoch, from, tick, &batches);
             if around.bug == Some(Bug::AcceptConfirmedEarly) {
                 around.checks.share_confirmed(self.state_epoch, &batches);
             }
-            self.unconfirmed.push((share.sequence(), batches));
+            self.unconfirmed.push((sequence, batches));
         }
         share.archive(0..part.log().start().get());
         let params =

@@ -16,10 +16,12 @@ message! {
         leader_epoch: i32 => 0..,
         state: Option<PartitionState> => 0..; null 0..,
     }
-    /// The durable state of a share-partition. `sequence` orders the writes of one state epoch.
+    /// The durable state of a share-partition. `sequence` orders the writes of one state epoch. The coordinator sets `log_epoch`
+    /// to the leader epoch of the last store, which identifies the records that the offsets refer to.
     PartitionState {
         state_epoch: i64 => 0..; default -1,
         sequence: i64 => 0..,
+        log_epoch: i32 => 0..; default -1,
         start_offset: i64 => 0..; default -1,
         ranges: Vec<StateRange> => 0..,
     }

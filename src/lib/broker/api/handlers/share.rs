@@ -64,7 +64,8 @@ impl<'a> SessionRequest<'a> {
         let key = SessionKey { group: group.into(), member: member.unwrap_or_default().into() };
         validate_member_id(&key.member)?;
         let (config, is_final) = (cx.node.group_service.share_config(group), update.epoch == CLOSE_EPOCH);
-        let added = cx.node.share_service.sessions().update(&key, update, config.sessions_max as usize)?;
+        let cluster_partitions = || cx.node.image().topics().map(|topic| topic.partitions.len()).sum();
+        let added = cx.node.share_service.sessions().update(&key, update, config.sessions_max as usize, &cluster_partitions)?;
         Ok(SessionRequest { cx, key, config, added, is_final })
     }
 

@@ -117,9 +117,9 @@ impl ShareLeader {
         batches: &[AcknowledgementBatch],
     ) -> Result<oneshot::Receiver<()>, ShareError> {
         let acknowledge = |loaded: &mut Loaded| {
-            loaded.partition.acknowledge(now, member, batches, config)?;
+            let sequence = loaded.partition.acknowledge(now, member, batches, config)?;
             let (sender, receiver) = oneshot::channel();
-            loaded.unconfirmed.push((loaded.partition.sequence(), sender));
+            loaded.unconfirmed.push((sequence, sender));
             loaded.confirm();
             Ok(receiver)
         };
@@ -164,7 +164,9 @@ impl ShareLeader {
         let marks = self.offsets()?;
         let mut state = self.execute(service, None).await?.ok_or(ShareError::NoState)?;
         let stored_sequence = state.sequence;
-        truncate(&mut state, self.offsets()?.log_end.get());
+        let log_epoch = LeaderEpoch::new(state.log_epoch).unwrap_or(self.epoch);
+        let epoch_end = self.partition.end_of_epoch(Some(self.epoch), log_epoch).map_err(|_| ShareError::FencedState)?;
+        truncate(&mut state, epoch_end.map_or(self.offsets()?.log_end, |(_, end)| end).get());
         if state.start_offset < 0 {
             let start = match service.groups.share_config(&self.key.0).offset_reset {
                 OffsetReset::Earliest => marks.log_start,
