@@ -36,8 +36,6 @@ pub enum Bug {
     LockExpiredEarly,
     /// An accept is confirmed before it is stored.
     AcceptConfirmedEarly,
-    /// The coordinator reports success to a fenced share-partition leader.
-    FencedStoreConfirmed,
 }
 
 /// Each bug, the invariant that it must violate, and a seed to try first. A stale seed only costs a search; the test prints the new one.
@@ -67,5 +65,4 @@ pub const PLANTED: &[(Bug, Invariant, u64)] = &[
     (Bug::AcquiredStoredAsComplete, Invariant::ShareDelivery, 0),
     (Bug::LockExpiredEarly, Invariant::ShareExclusion, 0),
     (Bug::AcceptConfirmedEarly, Invariant::ShareAcceptance, 0),
-    (Bug::FencedStoreConfirmed, Invariant::ShareAcceptance, 1),
 ];

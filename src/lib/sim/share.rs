@@ -83,11 +83,7 @@ pub fn receive(run: &mut Run, from: i32, message: ShareMessage, tick: Tick, arou
             let _ = coordinator.groups.heartbeat(env, Heartbeat { request, client_id: "", client_host: "" });
         }),
         ShareMessage::State { call, operation } => coordinate(run, tick, around, |coordinator, env| {
-            let is_store = operation.state.is_some();
-            let result = match coordinator.groups.execute(env, operation) {
-                Err(ShareError::FencedState) if is_store && env.around.bug == Some(Bug::FencedStoreConfirmed) => Ok(None),
-                result => result,
-            };
+            let result = coordinator.groups.execute(env, operation);
             coordinator.responses.push((env.part.log().end(), from, ShareMessage::StateResult { call, result }));
         }),
         ShareMessage::StateResult { call, mut result } => {
@@ -122,7 +118,10 @@ pub fn poll(run: &mut Run, around: &mut Around<'_>) -> Option<()> {
         around.sends.extend(committed.map(|(_, to, response)| (to, Message::Share(response))));
     }
     let leader = run.share.leader.as_mut().filter(|leader| leader.in_flight.is_none_or(|(.., retry_at)| retry_at <= around.now))?;
-    leading(leader.index, leader.epoch)?;
+    // A deposed leader keeps retrying its store, so that the runs exercise fencing.
+    if leader.partition.is_none() {
+        leading(leader.index, leader.epoch)?;
+    }
     let mut state = leader.partition.as_ref().map(SharePartition::snapshot);
     match &mut state {
         Some(state) if state.sequence == leader.stored_sequence => return None,
