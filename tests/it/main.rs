@@ -84,6 +84,7 @@ mod refused_calls;
 mod registry;
 mod replication;
 mod serve;
+mod share_groups;
 mod support;
 mod terminal;
 mod throttle;
