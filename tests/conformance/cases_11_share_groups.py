@@ -20,7 +20,8 @@ def assigned(response):
 
 
 def configure(t, group, configs):
-    resource = dict(ResourceType=GROUP_RESOURCE, ResourceName=group, Configs=[dict(Name=f'share.{k}', Value=str(v)) for k, v in configs.items()])
+    resource = dict(ResourceType=GROUP_RESOURCE, ResourceName=group,
+                    Configs=[dict(Name=f'share.{k}', Value=str(v)) for k, v in configs.items()])
     return code(t.call('IncrementalAlterConfigs', 1, Resources=[resource])['Responses'][0])
 
 
@@ -153,7 +154,8 @@ def _(t):
     def shown(got):
         return [code(got), got['MemberId'] == q.member, min(got['MemberEpoch'], 1), got['HeartbeatIntervalMs'], assigned(got)]
     q = Queue(t, partitions=2)
-    return dict(plain=shown(q.beat()), full=shown(q.beat([q.topic])), stable=state(), in_use=delete_group(t, q.group), left=shown(q.leave()),
+    return dict(plain=shown(q.beat()), full=shown(q.beat([q.topic])), stable=state(), in_use=delete_group(t, q.group),
+                left=shown(q.leave()),
                 empty=state(), deleted=delete_group(t, q.group), gone=state(), offsets=offsets(t, q.group), nameless=code(describe(t, '')),
                 missing_topic=shown(heartbeat(t, t.group(), q.member, 0, [t.name()])))
 
@@ -262,11 +264,13 @@ def _(t):
     other.poll()
     acks = dict(
         reversed=[(3, 2, ACCEPT)], overlap=[(0, 3, ACCEPT), (2, 4, ACCEPT)], unordered=[(4, 4, ACCEPT), (2, 2, ACCEPT)], no_type=[(0, 0)],
-        touching=[(0, 1, ACCEPT), (1, 2, ACCEPT)], too_few_types=[(0, 2, ACCEPT, ACCEPT)], bad_type=[(0, 0, 5)], unflagged_renew=[(0, 0, RENEW)],
+        touching=[(0, 1, ACCEPT), (1, 2, ACCEPT)], too_few_types=[(0, 2, ACCEPT, ACCEPT)], bad_type=[(0, 0, 5)],
+        unflagged_renew=[(0, 0, RENEW)],
         past_end=[(8, 10, ACCEPT)], beyond=[(20, 2**63 - 1, ACCEPT)], negative=[(-5, -3, ACCEPT)], none=[], valid=[(5, 5, ACCEPT)],
         twice=[(5, 5, ACCEPT)], partly=[(3, 3, ACCEPT), (5, 5, ACCEPT)], rolled_back=[(3, 3, ACCEPT)])
     return {name: s.ack(*batches) for name, batches in acks.items()} | dict(
-        other_member=other.ack((7, 7, ACCEPT)), in_fetch=other.poll((7, 7, ACCEPT)), unknown_topic=s.ack((0, 0, ACCEPT), topic=wire.new_uuid()),
+        other_member=other.ack((7, 7, ACCEPT)), in_fetch=other.poll((7, 7, ACCEPT)),
+        unknown_topic=s.ack((0, 0, ACCEPT), topic=wire.new_uuid()),
         unknown_partition=s.ack((0, 0, ACCEPT), partition=9), all=s.ack((0, 2, ACCEPT), (4, 4, ACCEPT), (6, 9, ACCEPT)),
         below_start=s.ack((0, 0, ACCEPT)), nothing_in_flight=s.ack((10, 10, ACCEPT)))
 
@@ -347,8 +351,10 @@ def _(t):
         lag=q.offsets(), all=offsets(t, q.group), unknown_topic=offsets(t, q.group, t.name()), unused=offsets(t, q.group, unused),
         unknown_group=[offsets(t, new), offsets(t, new, q.topic), delete_offsets(t, new, q.topic)],
         nameless=[offsets(t, ''), alter(t, '', q.topic, 0), delete_offsets(t, '', q.topic)],
-        in_use=[alter(t, q.group, q.topic, 0), delete_offsets(t, q.group, q.topic)], left=[s.ack((0, 1, ACCEPT), (5, 9, ACCEPT)), code(q.leave())],
-        alter_unknown=[alter(t, q.group, t.name(), 0), alter(t, q.group, q.topic, 0, 5)], altered=[alter(t, q.group, q.topic, 3), q.offsets()],
+        in_use=[alter(t, q.group, q.topic, 0), delete_offsets(t, q.group, q.topic)],
+        left=[s.ack((0, 1, ACCEPT), (5, 9, ACCEPT)), code(q.leave())],
+        alter_unknown=[alter(t, q.group, t.name(), 0), alter(t, q.group, q.topic, 0, 5)],
+        altered=[alter(t, q.group, q.topic, 3), q.offsets()],
         creates=[alter(t, new, q.topic, 7), describe(t, new)['GroupState'], offsets(t, new)],
         unset=[alter(t, new, q.topic, -1), offsets(t, new)],
         delete_unknown=[delete_offsets(t, q.group, t.name()), delete_offsets(t, q.group, unused), delete_offsets(t, q.group)],
