@@ -19,7 +19,7 @@ pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Resu
         if local_state(console).is_some_and(|state| state.living().is_empty()) {
             return Err(PageError::unavailable(
                 "The cluster is down",
-                "No node is running. Start the nodes on the Cluster page, or with 'klog cluster up -d'.",
+                "No node is running. Use the Start buttons in the cluster overview.",
             ));
         }
         let admin = console.client().await?.admin();

@@ -1,7 +1,7 @@
 // Node faults in a local cluster, as the replica picture and the cluster overview show them.
 
 import assert from "node:assert/strict";
-import { check, context, eventually, klog, numbered, open, page, press, produce, shows } from "./harness.mjs";
+import { check, context, eventually, klog, numbered, open, page, press, produce, send, shows } from "./harness.mjs";
 
 export async function faultChecks({ origin, prefix }) {
   await check("killing a leader shows the election and the catch-up", async () => {
@@ -13,6 +13,7 @@ export async function faultChecks({ origin, prefix }) {
     const leader = await page.getAttribute("[data-role=leader]", "data-node");
     await press(`Kill node ${leader}`);
     await page.locator(`[data-role=leader]:not([data-node="${leader}"])`).waitFor();
+    assert.match((await send(`${origin}/nodes/${leader}/pause`, { origin }, {})).body, /cannot pause node \d: .*killed/);
     produce(topic, numbered(20));
     await shows(`[data-node="${leader}"]`, /offline Last seen 5 20 behind/);
 

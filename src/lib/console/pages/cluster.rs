@@ -98,15 +98,11 @@ pub async fn act(request: &PageRequest) -> Result<Response> {
     let node = request.required_number::<i32>("node")?.to_string();
 
     let mut process = tokio::process::Command::new(&config.program);
-    process.arg0("klog").args(["cluster", action, &node, "--json"]).env(VARIABLE, home.folder()).env_remove(TOKEN_VARIABLE);
+    process.arg0("klog").args(["cluster", action, &node, "--quiet"]).env(VARIABLE, home.folder()).env_remove(TOKEN_VARIABLE);
     let output = process.stdin(Stdio::null()).output().await.map_err(PageError::internal)?;
     if !output.status.success() {
-        let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         let stderr = String::from_utf8_lossy(&output.stderr);
-        return Err(PageError::conflict(format!(
-            "cannot {action} node {node}: {}",
-            report["error"]["message"].as_str().unwrap_or(&stderr)
-        )));
+        return Err(PageError::conflict(format!("cannot {action} node {node}: {}", stderr.trim().trim_start_matches("klog: "))));
     }
     let has_name = Home::named(&home.name()).is_ok_and(|named| named.folder() == home.folder());
     let name = if has_name { home.name() } else { home.folder().display().to_string() };
