@@ -75,6 +75,7 @@ mod moved_away;
 mod names;
 mod oauth;
 mod other_users;
+mod packaging;
 mod peers;
 mod place;
 mod quorum;

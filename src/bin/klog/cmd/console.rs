@@ -65,8 +65,7 @@ async fn bind(typed: Option<&str>) -> Result<TcpListener, Failure> {
     };
     bound.map_err(|error| match error.kind() {
         ErrorKind::InvalidInput => Failure::usage(format!("invalid --listen '{address}': expected HOST:PORT")),
-        _ => Failure::failed("io", format!("cannot listen on {address}: {error}"))
-            .hint("to pick a free port, use --listen 127.0.0.1:0"),
+        _ => Failure::failed("io", format!("cannot listen on {address}: {error}")).hint("to pick a free port, use --listen 127.0.0.1:0"),
     })
 }
 
