@@ -12,7 +12,8 @@ use tempfile::TempDir;
 use crate::support::{LONG, Node, until};
 
 /// In scripts, `take` consumes topic `t` in share group `g`.
-const PRELUDE: &str = r#"set -eo pipefail; klog() { "$BINARY" "$@"; }; take() { klog consume t --share g "$@"; }"#;
+const PRELUDE: &str =
+    r#"set -eo pipefail; klog() { timeout --foreground -s KILL 120 "$BINARY" "$@"; }; take() { klog consume t --share g "$@"; }"#;
 
 /// A broker and a working directory for shell scripts.
 struct Shell {
