@@ -39,10 +39,12 @@ complete -c klog -n "__fish_klog_needs_command" -f -a "serve" -d 'Run a broker'
 complete -c klog -n "__fish_klog_needs_command" -f -a "produce" -d 'Produce records from stdin or files'
 complete -c klog -n "__fish_klog_needs_command" -f -a "consume" -d 'Consume records and print them to stdout'
 complete -c klog -n "__fish_klog_needs_command" -f -a "topic" -d 'Create, inspect, alter and delete topics'
-complete -c klog -n "__fish_klog_needs_command" -f -a "group" -d 'Inspect consumer groups and manage their committed offsets'
+complete -c klog -n "__fish_klog_needs_command" -f -a "group" -d 'Inspect consumer and share groups and manage their offsets'
 complete -c klog -n "__fish_klog_needs_command" -f -a "txn" -d 'Inspect and abort transactions'
+complete -c klog -n "__fish_klog_needs_command" -f -a "schema" -d 'Manage schemas, or run a schema registry'
 complete -c klog -n "__fish_klog_needs_command" -f -a "cluster" -d 'Run local clusters, inject faults, and inspect any cluster'
 complete -c klog -n "__fish_klog_needs_command" -f -a "top" -d 'Monitor throughput, consumer lag, leaders and node status'
+complete -c klog -n "__fish_klog_needs_command" -f -a "console" -d 'Run a web console for topics, records, groups and schemas'
 complete -c klog -n "__fish_klog_needs_command" -f -a "config" -d 'Show and change broker configs'
 complete -c klog -n "__fish_klog_needs_command" -f -a "user" -d 'Manage SCRAM users'
 complete -c klog -n "__fish_klog_needs_command" -f -a "quota" -d 'Manage client quotas'
@@ -64,6 +66,7 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -l peers -d 'Controller
 complete -c klog -n "__fish_klog_using_subcommand serve" -l first-user -d 'Create a super user if no user exists' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l data -d 'Data directory [default: ./klog-data]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l http -d 'Serve /metrics, /healthz and /readyz' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-listen -d 'Also run a schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l log-level -d 'Log level [default: info]' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l log-format -d 'Log format [default: text]' -r -f -a "text\t''
 json\t''"
@@ -71,6 +74,7 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -s b -l brokers -d 'Boo
 complete -c klog -n "__fish_klog_using_subcommand serve" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l env -d 'Read configs from KAFKA_* variables'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand serve" -s q -l quiet -d 'Print only data and errors'
@@ -100,6 +104,9 @@ tsv\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -l key-field -d 'With --input, take the key from this field' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp-field -d 'With --input, take the timestamp from this field' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l header-field -d 'With --input, copy this field to a header (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l value-schema -d 'Encode values: FILE, SUBJECT[:VERSION] or id:N' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l key-schema -d 'Encode keys, like --value-schema' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s f -l format -d 'Parse the input with a format string' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp -d 'Timestamp for every record' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l rate -d 'Send at most N records per second' -r
@@ -126,10 +133,16 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -s g -l group -d 'Joi
 complete -c klog -n "__fish_klog_using_subcommand consume" -l protocol -d 'Group protocol [default: classic]' -r -f -a "classic\t''
 consumer\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -l instance-id -d 'Join as a static member (group.instance.id)' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l share -d 'Join this share group and acknowledge records' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l exec -d 'With --share, run COMMAND for each record' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -s j -l jobs -d 'Run up to N commands at a time [default: 1]' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l retry-delay -d 'Wait after a failed command [default: 200ms]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s o -l offset -d 'Start offset, @TIME or range [default: start]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s c -l count -d 'Exit after N records' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l tail -d 'Start with the last N records across partitions' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l order -d '\'time\' merges partitions by timestamp' -r -f -a "time\t''"
+complete -c klog -n "__fish_klog_using_subcommand consume" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s f -l format -d 'Print records with a format string' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l output -d 'Print text (default), json (same as -J) or csv' -r -f -a "text\t''
 json\t''
@@ -330,22 +343,23 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "list" -d 'List groups with state, members and lag'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "describe" -d 'Show members, assignments, committed offsets and lag'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "reset" -d 'Reset a group\'s committed offsets'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "export" -d 'Print committed offsets as CSV (topic,partition,offset)'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "delete" -d 'Delete empty groups and their committed offsets'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "forget" -d 'Delete committed offsets for topics a group no longer consumes'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick" -f -a "kick" -d 'Remove members from a group and trigger a rebalance'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "list" -d 'List groups with state, members and lag'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "describe" -d 'Show members, assignments, committed offsets and lag'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "reset" -d 'Reset a group\'s committed offsets'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "export" -d 'Print committed offsets as CSV (topic,partition,offset)'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "delete" -d 'Delete empty groups and their committed offsets'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "forget" -d 'Delete committed offsets for topics a group no longer consumes'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "kick" -d 'Remove members from a group and trigger a rebalance'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "config" -d 'Show and change group configs'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -425,6 +439,18 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -f -a "get" -d 'Show config values and their sources'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -f -a "set" -d 'Set group configs'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -f -a "unset" -d 'Reset group configs to their defaults'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -506,43 +532,153 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "up" -d 'Start a local cluster, or restart its stopped nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "run" -d 'Run a command against a temporary cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "status" -d 'Show the state of each node in a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "kill" -d 'Kill nodes to simulate a crash (SIGKILL)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "pause" -d 'Pause nodes to simulate a hang (SIGSTOP)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "resume" -d 'Resume paused nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "stop" -d 'Stop nodes gracefully, transferring leadership first'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "start" -d 'Start stopped nodes on their previous ports'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "restart" -d 'Restart nodes gracefully'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "isolate" -d 'Isolate nodes from the rest of the cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "partition" -d 'Create a network partition between two sets of nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "delay" -d 'Delay the messages that a node sends to other nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "corrupt" -d 'Corrupt a record batch on one node\'s disk'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "heal" -d 'Remove the network faults of isolate, partition and delay'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "add" -d 'Add a node to a running cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "decommission" -d 'Reassign a node\'s partitions, then remove it permanently'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "logs" -d 'Print the log output of nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "down" -d 'Stop a local cluster and keep its data'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "rm" -d 'Delete a local cluster and all its data'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "list" -d 'List local clusters'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "info" -d 'Show any cluster\'s brokers, controller, features and APIs'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "elect" -d 'Run a preferred or unclean leader election'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs down rm list ls info elect quorum" -f -a "quorum" -d 'Show any cluster\'s controller quorum'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -f -a "list" -d 'List subjects, or the versions of some'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -f -a "get" -d 'Print a schema'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -f -a "register" -d 'Register a schema under a subject'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -f -a "check" -d 'Check whether a schema is compatible with a subject'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -f -a "delete" -d 'Delete a subject or one of its versions'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -f -a "compatibility" -d 'Show or set a compatibility level'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -f -a "serve" -d 'Run a schema registry on any Kafka cluster'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l deleted -d 'Include soft-deleted versions'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l deleted -d 'Include soft-deleted versions'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l type -d 'Schema type [default: from the file]' -r -f -a "avro\t''
+protobuf\t''
+json-schema\t''"
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l reference -d 'Reference a registered schema (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l normalize -d 'Store the schema in normalized form'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l type -d 'Schema type [default: from the file]' -r -f -a "avro\t''
+protobuf\t''
+json-schema\t''"
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l reference -d 'Reference a registered schema (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l permanent -d 'Delete permanently instead of soft-deleting'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l global -d 'Use the global config; omit SUBJECT'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l reset -d 'Delete the config, so that the default applies'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l listen -d 'HTTP listener [default: 127.0.0.1:8081]' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l topic -d 'Topic that stores the schemas [default: _schemas]' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l replicas -d 'Replication factor if the topic is created' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l no-auth -d 'Do not require clients to authenticate'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "up" -d 'Start a local cluster, or restart its stopped nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "run" -d 'Run a command against a temporary cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "status" -d 'Show the state of each node in a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "kill" -d 'Kill nodes to simulate a crash (SIGKILL)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "pause" -d 'Pause nodes to simulate a hang (SIGSTOP)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "resume" -d 'Resume paused nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "stop" -d 'Stop nodes gracefully, transferring leadership first'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "start" -d 'Start stopped nodes on their previous ports'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "restart" -d 'Restart nodes gracefully'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "isolate" -d 'Isolate nodes from the rest of the cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "partition" -d 'Create a network partition between two sets of nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "delay" -d 'Delay the messages that a node sends to other nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "corrupt" -d 'Corrupt a record batch on one node\'s disk'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "heal" -d 'Remove the network faults of isolate, partition and delay'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "add" -d 'Add a node to a running cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "decommission" -d 'Reassign a node\'s partitions, then remove it permanently'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "logs" -d 'Print the log output of nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "issuer" -d 'Serve OAuth tokens for a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "down" -d 'Stop a local cluster and keep its data'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "rm" -d 'Delete a local cluster and all its data'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "list" -d 'List local clusters'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "info" -d 'Show any cluster\'s brokers, controller, features and APIs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "elect" -d 'Run a preferred or unclean leader election'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum" -f -a "quorum" -d 'Show any cluster\'s controller quorum'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s n -l nodes -d 'Number of nodes [default: 3 for a new cluster]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l name -d 'Same as the NAME argument' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l data -d 'Parent of the nodes\' data directories' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l port -d 'Port of the first node [default: 9092]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s f -l file -d 'Read the cluster definition from a YAML file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l sasl -d 'Require SASL, with a generated user' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l expose -d 'Add a listener that containers reach at HOST' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l with -d 'Also run services: registry, console' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l without -d 'Turn off tls, sasl, expose, registry or console' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l set -d 'Set a broker config on every node (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l unset -d 'Remove a saved broker config (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -550,17 +686,24 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l profile -d 'Use the brokers and client properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s d -l detach -d 'Run the cluster in the background'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l tls -d 'Require TLS, with a generated CA and certificate'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s n -l nodes -d 'Number of nodes [default: 3]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s f -l file -d 'Read the cluster definition from a YAML file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l sasl -d 'Require SASL, with a generated user' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l expose -d 'Add a listener that containers reach at HOST' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l with -d 'Also run services: registry, console' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l without -d 'Turn off tls, sasl, expose, registry or console' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l set -d 'Set a broker config on every node (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l tls -d 'Require TLS, with a generated CA and certificate'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s q -l quiet -d 'Print only data and errors'
@@ -728,6 +871,17 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l listen -d 'Address to listen on [default: 127.0.0.1:0]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l name -d 'Local cluster name' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -804,6 +958,18 @@ complete -c klog -n "__fish_klog_using_subcommand top" -l no-headers -d 'Omit th
 complete -c klog -n "__fish_klog_using_subcommand top" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand top" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand console" -l listen -d 'Listen address [default: 127.0.0.1:8080]' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l read-only -d 'Reject all changes'
+complete -c klog -n "__fish_klog_using_subcommand console" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand console" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand console" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand console" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand console" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -1286,7 +1452,7 @@ function __klog_has_names
     set -q __klog_names[1]
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'
-complete -c klog -n __klog_has_names -l group -l name -l profile -l topic -s g -s t -x -a '$__klog_names'
-for link in klog-serve klog-produce klog-consume klog-topic klog-group klog-txn klog-cluster klog-top klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
+complete -c klog -n __klog_has_names -l group -l name -l profile -l share -l topic -s g -s t -x -a '$__klog_names'
+for link in klog-serve klog-produce klog-consume klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
     complete -c $link -w (string replace - ' ' $link)
 end
