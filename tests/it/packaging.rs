@@ -72,7 +72,7 @@ fn the_entrypoint_serves_the_compose_example() {
     let (variable, volume) = line_after(&dockerfile, "ENV ").split_once('=').unwrap();
     assert_eq!(words(&service["volumes"]), [format!("data:{volume}")]);
     command.env(variable, directory.path().join("volume"));
-    assert_eq!(stdout(command), "\"lamp\"\n");
+    assert_eq!(stdout(command), "lamp\n");
     assert!(directory.path().join("volume/orders-2").is_dir());
 }
 

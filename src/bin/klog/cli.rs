@@ -558,7 +558,11 @@ mod tests {
             (&["klog", "man"][..], "the following required arguments were not provided: <DIR>", "see 'klog man --help'"),
             (&["klog", "produce", "--nope"], "unexpected argument '--nope' found", "see 'klog produce --help'"),
             (&["klog", "-b", "group", "topic", "ls", "--zzz"], "unexpected argument '--zzz' found", "see 'klog topic list --help'"),
-            (&["klog", "consme"], "unrecognized subcommand 'consme'", "a similar subcommand exists: 'consume'; see 'klog --help'"),
+            (
+                &["klog", "consme"],
+                "unrecognized subcommand 'consme'",
+                "some similar subcommands exist: 'console', 'consume'; see 'klog --help'",
+            ),
         ] {
             let (words, command_name) = habits::respelled(&command(), words.iter().map(OsString::from).collect()).unwrap();
             let error = command().try_get_matches_from(words).unwrap_err();

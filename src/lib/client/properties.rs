@@ -137,7 +137,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         key: "enable.ssl.certificate.verification",
-        expects: "true, or false to accept any broker certificate (insecure)",
+        expects: "true, or false to accept any certificate (insecure)",
         apply: |c, v| put(&mut c.security.any_certificate, switch(v).map(|verifies| !verifies)),
     },
     Property { key: "fetch.max.bytes", expects: BYTES, apply: |c, v| put(&mut c.consumer.fetch_bytes_max, bytes(v)) },

@@ -13,7 +13,7 @@ pub(super) struct PayloadCodec {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Shape {
-    /// A string, which needs no quotes unless it has a line break or looks like JSON.
+    /// A string, which needs no quotes unless it looks like JSON.
     Text,
     /// Confluent's serializers write Avro's `bytes` without their length.
     Bytes,
@@ -47,7 +47,6 @@ impl PayloadCodec {
         self.schema.decode(payload, out)?;
         if self.shape == Shape::Text
             && let Ok(text) = serde_json::from_slice::<String>(&out[start..])
-            && !text.contains(['\n', '\r'])
             && !self.reads_as_json(text.as_bytes())
         {
             out.splice(start.., text.into_bytes());

@@ -23,6 +23,7 @@ pub struct DecodingOptions {
     is_implicit: bool,
     /// False with `--value text`.
     embeds_value: bool,
+    is_structured: bool,
     talk: Talk,
 }
 
@@ -44,7 +45,8 @@ impl DecodingOptions {
             let needs_registry = [&key, &value].iter().any(|decoding| matches!(decoding, Decoding::Auto | Decoding::Registered(_)));
             needs_registry.then(|| registry::require(matches, talk)).transpose()?
         };
-        Ok(Some(DecodingOptions { key, value, registry, is_implicit, embeds_value: text(matches, "value") != Some("text"), talk }))
+        let embeds_value = text(matches, "value") != Some("text");
+        Ok(Some(DecodingOptions { key, value, registry, is_implicit, embeds_value, is_structured: is_structured(matches, talk), talk }))
     }
 }
 
@@ -77,13 +79,18 @@ fn parse_all(arguments: &[&str]) -> Result<(Decoding, Decoding), Failure> {
     Ok((key, value.unwrap_or(both)))
 }
 
-/// Returns whether keys are printed or filtered. If not, they cannot fail to decode.
-fn uses_key(matches: &ArgMatches, talk: Talk) -> bool {
+/// Returns whether records become JSON or CSV, which have their own quoting.
+fn is_structured(matches: &ArgMatches, talk: Talk) -> bool {
     talk.json
         || matches.get_flag("json-lines")
         || matches.contains_id("jq")
-        || matches.contains_id("key-delimiter")
         || text(matches, "output").is_some_and(|output| output != "text")
+}
+
+/// Returns whether keys are printed or filtered. If not, they cannot fail to decode.
+fn uses_key(matches: &ArgMatches, talk: Talk) -> bool {
+    is_structured(matches, talk)
+        || matches.contains_id("key-delimiter")
         || text(matches, "format").is_some_and(|format| format.contains("%k") || format.contains("%K"))
         || texts(matches, "grep").iter().any(|filter| filter.trim_start_matches('!').starts_with("k:"))
 }
@@ -104,6 +111,8 @@ struct PartDecoder<'a> {
     part: RecordPart,
     deserializer: Deserializer,
     buffer: Vec<u8>,
+    /// Whether a string with a line break is printed as JSON, so that `produce` reads it as one record.
+    quotes_line_breaks: bool,
     has_warned: bool,
 }
 
@@ -111,7 +120,8 @@ impl<'a> RecordDecoder<'a> {
     pub fn new(options: &'a DecodingOptions) -> RecordDecoder<'a> {
         let [key, value] = [(RecordPart::Key, &options.key), (RecordPart::Value, &options.value)].map(|(part, decoding)| {
             let deserializer = Deserializer::new(decoding.clone(), options.registry.clone());
-            PartDecoder { options, part, deserializer, buffer: Vec::new(), has_warned: false }
+            let quotes_line_breaks = !options.is_structured && !matches!(decoding, Decoding::Primitive(_));
+            PartDecoder { options, part, deserializer, buffer: Vec::new(), quotes_line_breaks, has_warned: false }
         });
         RecordDecoder { key, value }
     }
@@ -141,6 +151,10 @@ impl PartDecoder<'_> {
         let header = record.headers.iter().rfind(|header| header.name == part.header().as_bytes()).and_then(|header| header.value);
         self.buffer.clear();
         let error = match self.deserializer.decode(bytes, header, &mut self.buffer) {
+            Ok(Some(decoded)) if !decoded.is_json && self.quotes_line_breaks && memchr::memchr2(b'\n', b'\r', &self.buffer).is_some() => {
+                self.buffer = serde_json::Value::from(String::from_utf8_lossy(&self.buffer)).to_string().into_bytes();
+                return Ok(Some((&self.buffer, true)));
+            }
             Ok(decoded) => return Ok(decoded.map(|decoded| (&self.buffer[..], decoded.is_json))),
             Err(error) => error,
         };

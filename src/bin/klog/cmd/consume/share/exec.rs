@@ -89,7 +89,9 @@ pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>, command: &str, opt
     match (workers.error, workers.failed.len()) {
         (Some(error), _) => Err(error),
         (None, 0) => Ok(()),
-        (None, count) => Err(Failure::failed("exec_failed", format!("the command failed for {}", count_of(count as u64, "record"))).into()),
+        (None, count) => Err(Failure::failed("exec_failed", format!("the command failed for {}", count_of(count as u64, "record")))
+            .hint("a record that reached the delivery limit is not delivered again; 'klog group reset' replays it")
+            .into()),
     }
 }
 

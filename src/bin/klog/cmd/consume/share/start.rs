@@ -64,7 +64,7 @@ pub async fn initialize(client: &Client, group: &str, topics: &[TopicName], from
         result => result?,
     }
     if is_set.is_none() {
-        talk.warn(format!("not authorized to read the group's {RESET_CONFIG}; it applies only to partitions that are added later"));
+        talk.warn(format!("set the start offsets without regard to {RESET_CONFIG}: reading it needs DescribeConfigs on the group"));
     }
     // With the broker's default, `latest`, the group would skip the first records of partitions that are added later.
     if is_new_group && is_set == Some(false) {
