@@ -11,7 +11,7 @@ use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::tasks::Tasks;
-use crate::broker::state::listener::Listener;
+use crate::broker::state::listener::{Listener, TokenValidators};
 use crate::broker::state::metadata::Metadata;
 use crate::broker::state::peers::Peers;
 use crate::broker::state::producer_ids::ProducerIds;
@@ -62,6 +62,7 @@ pub struct Node {
     pub meter: Option<RequestMetrics>,
     /// Connections and background tasks.
     pub tasks: Tasks,
+    pub(crate) token_validators: TokenValidators,
     pub(crate) controller_client: ControllerClient,
     pub(crate) group_service: Arc<GroupService>,
     pub(crate) share_service: Arc<ShareService>,

@@ -17,7 +17,7 @@ use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
 use crate::broker::error::StartError;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::tasks::Tasks;
-use crate::broker::state::listener::Listener;
+use crate::broker::state::listener::{Listener, token_validators};
 use crate::broker::state::metadata::{Metadata, random_id};
 use crate::broker::state::peers::{PeerSecurity, Peers};
 use crate::broker::state::quotas::Quotas;
@@ -35,6 +35,7 @@ use crate::types::{BrokerId, SystemClock, Uuid, limits};
 pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(Node, Parts), StartError> {
     BrokerConfig::check(&config.settings)?;
     let listeners = Listener::read_all(&config)?;
+    let token_validators = token_validators(&config.settings, &listeners)?;
     // Nobody can be the first user where neither a login nor a certificate says who somebody is.
     let first_user = config.first_user.as_ref().filter(|_| listeners.iter().any(|listener| listener.knows_who()));
     let authorizer = authorizer_of(&config.settings, first_user.map(|user| user.name.as_str()))?;
@@ -90,6 +91,7 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
         producer_ids: Arc::default(),
         quotas: Arc::new(Quotas::new(Windows { count: settings.quota_windows_count, ms: settings.quota_window_ms })),
         listeners,
+        token_validators,
         authorizer,
         peers,
         tasks,

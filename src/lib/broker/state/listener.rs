@@ -1,5 +1,6 @@
 //! A client listener at run time: its advertised address, SASL mechanisms and TLS certificates.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::access::{DeclaredUsers, SaslMechanism};
@@ -22,8 +23,6 @@ pub struct Listener {
     pub sasl: Vec<LoginMechanism>,
     /// Who logs in by PLAIN there, in place of the cluster's users.
     pub declared: Option<DeclaredUsers>,
-    /// Present if OAUTHBEARER is enabled.
-    pub tokens: Option<Arc<TokenValidator>>,
     /// How they speak TLS; without it they do not.
     pub tls: Option<Tls>,
 }
@@ -36,23 +35,38 @@ impl Listener {
             let (protocol, settings) = (Protocol::of(&config.settings, &name)?, settings_of(&config.settings, &name));
             let sasl = if protocol.logs_in { sasl_of(&settings)? } else { Vec::new() };
             let declared = declared_in(&settings, &name)?.filter(|_| sasl.contains(&LoginMechanism::Password(SaslMechanism::Plain)));
-            let tokens = sasl.contains(&LoginMechanism::OAuthBearer).then(|| TokenValidator::new(&settings).map(Arc::new));
-            let tokens = tokens.transpose().map_err(|why| StartError::Failed(format!("listener {name}: {why}")))?;
             let tls = protocol.has_tls.then(|| Tls::read(settings)).transpose().map_err(StartError::Tls)?;
-            Ok(Arc::new(Listener { name, advertise, sasl, declared, tokens, tls }))
+            Ok(Arc::new(Listener { name, advertise, sasl, declared, tls }))
         };
         config.listeners().into_iter().map(read).collect()
     }
 
     /// Whether anybody gets in there while the cluster has no users.
     pub(crate) fn needs_no_users(&self) -> bool {
-        self.sasl.is_empty() || self.tokens.is_some() || self.declared.as_ref().is_some_and(|users| !users.is_empty())
+        self.sasl.is_empty()
+            || self.sasl.contains(&LoginMechanism::OAuthBearer)
+            || self.declared.as_ref().is_some_and(|users| !users.is_empty())
     }
 
     /// Whether a client there can be somebody: by a login, or by a certificate.
     pub(crate) fn knows_who(&self) -> bool {
         !self.sasl.is_empty() || self.tls.as_ref().is_some_and(Tls::asks_clients)
     }
+}
+
+/// The validator of each listener that offers OAUTHBEARER, by listener name.
+pub(crate) type TokenValidators = BTreeMap<String, Arc<TokenValidator>>;
+
+/// Creates the validators and loads their keys. Blocks.
+pub(crate) fn token_validators(settings: &Settings, listeners: &[Arc<Listener>]) -> Result<TokenValidators, StartError> {
+    let mut validators = BTreeMap::new();
+    for listener in listeners.iter().filter(|listener| listener.sasl.contains(&LoginMechanism::OAuthBearer)) {
+        let name = &listener.name;
+        let validator =
+            TokenValidator::new(&settings_of(settings, name)).map_err(|why| StartError::Failed(format!("listener {name}: {why}")))?;
+        validators.insert(name.clone(), Arc::new(validator));
+    }
+    Ok(validators)
 }
 
 fn sasl_of(settings: &Settings) -> Result<Vec<LoginMechanism>, StartError> {

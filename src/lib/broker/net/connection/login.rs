@@ -242,7 +242,8 @@ impl Visitor<'_> {
 
     async fn step_token(&mut self, message: &[u8]) -> Result<Outcome, ScramError> {
         let (authorization_id, token) = parse_bearer_message(message).ok_or(ScramError::Malformed("message"))?;
-        let validator = self.cx.listener.tokens.as_ref().expect("a listener that offers OAUTHBEARER has a validator");
+        let validator =
+            self.cx.node.token_validators.get(&self.cx.listener.name).expect("a listener that offers OAUTHBEARER has a validator");
         let (user, valid_for) = match Box::pin(validator.validate(token)).await {
             Ok(valid) => valid,
             Err(error) => {
