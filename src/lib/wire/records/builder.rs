@@ -111,6 +111,7 @@ impl BatchBuilder {
     }
 
     /// Bytes of the batch before compression, the header included.
+    #[inline]
     pub fn bytes_len(&self) -> usize {
         self.bytes.len()
     }
@@ -152,13 +153,12 @@ impl BatchBuilder {
         }
 
         self.bytes.reserve(record_len);
-        // The small fields go out in one piece: five varints and the attributes, which are 0.
-        let mut head = [0; 10 + 1 + 10 + 10 + 10];
-        let mut at = write_varint(body_len as i64, &mut head) + 1;
-        for n in [timestamp_delta, i64::from(offset_delta), length_of(key)] {
-            at += write_varint(n, head.get_mut(at..).unwrap_or_default());
-        }
-        self.bytes.extend_from_slice(head.get(..at).unwrap_or_default());
+        self.put_varint(body_len as i64);
+        // The record attributes are unused.
+        self.bytes.push(0);
+        self.put_varint(timestamp_delta);
+        self.put_varint(i64::from(offset_delta));
+        self.put_varint(length_of(key));
         self.bytes.extend_from_slice(key.unwrap_or_default());
         self.put_varint(length_of(value));
         self.bytes.extend_from_slice(value.unwrap_or_default());
@@ -178,11 +178,9 @@ impl BatchBuilder {
         Ok(())
     }
 
-    #[inline]
+    #[inline(always)]
     fn put_varint(&mut self, n: i64) {
-        let mut bytes = [0; 10];
-        let len = write_varint(n, &mut bytes);
-        self.bytes.extend_from_slice(bytes.get(..len).unwrap_or_default());
+        write_varint(n, &mut self.bytes);
     }
 
     /// The batch's bytes: base offset 0, leader epoch −1, checksum set.
@@ -206,7 +204,13 @@ impl BatchBuilder {
             codec @ (Compression::Gzip | Compression::Snappy | Compression::Lz4 | Compression::Zstd) => {
                 packed.resize(HEADER_LEN, 0);
                 compress(codec, self.options.level, self.bytes.get(HEADER_LEN..).unwrap_or_default(), &mut packed);
-                packed
+                if packed.len() <= self.bytes.len() {
+                    // The producer recycles the returned buffer, and this one's pages are already mapped.
+                    self.bytes.clone_from(&packed);
+                    self.bytes
+                } else {
+                    packed
+                }
             }
         };
         let mut header = BatchHeader {

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::io::{self, Read, Write};
 
-use super::RecordError;
+use super::{RecordError, zstandard};
 use crate::types::limits;
 
 /// What packs the records of a batch.
@@ -85,15 +85,7 @@ pub fn compress(compression: Compression, level: Option<i32>, bytes: &[u8], out:
             encoder.write_all(bytes).expect("writing to memory does not fail");
             encoder.finish().expect("writing to memory does not fail");
         }
-        Compression::Zstd => {
-            let start = out.len();
-            let room = zstd::zstd_safe::compress_bound(bytes.len());
-            out.resize(start + room, 0);
-            let place = out.get_mut(start..).unwrap_or_default();
-            let level = level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL).clamp(-(1 << 17), 22);
-            let written = zstd::bulk::compress_to_buffer(bytes, place, level).expect("the buffer is as large as zstd can need");
-            out.truncate(start + written);
-        }
+        Compression::Zstd => zstandard::compress(level, bytes, out),
     }
 }
 
@@ -114,7 +106,7 @@ fn compress_snappy(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Unpacks `bytes` to at most `bytes_max`, and never to more than [`limits::UNCOMPRESSED_BYTES_MAX`].
-/// Memory is taken as bytes come out, never because a header announces them.
+/// Memory beyond a small multiple of the input is allocated as bytes come out, never because a header announces them.
 ///
 /// If memory runs out, the error is [`RecordError::TooLarge`] with a `bytes_max` below the requested one.
 pub fn decompress(compression: Compression, bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, RecordError> {
@@ -126,10 +118,7 @@ pub fn decompress(compression: Compression, bytes: &[u8], bytes_max: usize) -> R
         Compression::Gzip => read_all(flate2::bufread::MultiGzDecoder::new(bytes), bytes.len(), bytes_max, bad),
         Compression::Snappy => decompress_snappy(bytes, bytes_max, bad),
         Compression::Lz4 => read_all(lz4_flex::frame::FrameDecoder::new(bytes), bytes.len(), bytes_max, bad),
-        Compression::Zstd => {
-            let decoder = zstd::stream::read::Decoder::with_buffer(bytes).map_err(|_| bad)?;
-            read_all(decoder, bytes.len(), bytes_max, bad)
-        }
+        Compression::Zstd => zstandard::decompress(bytes, bytes_max),
     }
 }
 
@@ -140,17 +129,16 @@ fn read_all(reader: impl Read, packed_len: usize, bytes_max: usize, bad: RecordE
     let _ = out.try_reserve_exact(packed_len.saturating_mul(4).min(bytes_max));
     let limit = u64::try_from(bytes_max).unwrap_or(u64::MAX).saturating_add(1);
     if let Err(error) = reader.take(limit).read_to_end(&mut out) {
-        return Err(if is_out_of_memory(&error) { RecordError::TooLarge { bytes_max: out.len().min(bytes_max) } } else { bad });
+        return Err(if error.kind() == io::ErrorKind::OutOfMemory {
+            RecordError::TooLarge { bytes_max: out.len().min(bytes_max) }
+        } else {
+            bad
+        });
     }
     if bytes_max < out.len() {
         return Err(RecordError::TooLarge { bytes_max });
     }
     Ok(out)
-}
-
-fn is_out_of_memory(error: &io::Error) -> bool {
-    // The zstd crate keeps only the text of the C library's error code.
-    error.kind() == io::ErrorKind::OutOfMemory || error.to_string().contains("not enough memory")
 }
 
 fn decompress_snappy(bytes: &[u8], bytes_max: usize, bad: RecordError) -> Result<Vec<u8>, RecordError> {

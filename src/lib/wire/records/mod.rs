@@ -30,6 +30,7 @@ mod record;
 mod skim;
 #[cfg(test)]
 mod tests;
+mod zstandard;
 
 pub use batch::{BatchView, Batches, Unpacked, split_batches};
 pub use builder::{BatchBuilder, BatchFull, BatchOptions, ProducerStamp};

@@ -248,21 +248,15 @@ pub(super) fn varint_len(n: i64) -> usize {
     ((70 - (raw | 1).leading_zeros()) / 7) as usize
 }
 
-/// Writes the zig-zag varint of `n` into `into` and returns how many bytes it took; `into` has room for ten.
-#[inline]
-pub(super) fn write_varint(n: i64, into: &mut [u8]) -> usize {
+/// Appends the zig-zag varint of `n`.
+#[inline(always)]
+pub(super) fn write_varint(n: i64, out: &mut Vec<u8>) {
     let mut raw = zigzag(n);
-    let mut written = 0;
-    for place in into.iter_mut() {
-        written += 1;
-        if raw < 0x80 {
-            *place = raw as u8;
-            break;
-        }
-        *place = (raw & 0x7f) as u8 | 0x80;
+    while raw >= 0x80 {
+        out.push(raw as u8 | 0x80);
         raw >>= 7;
     }
-    written
+    out.push(raw as u8);
 }
 
 #[inline]

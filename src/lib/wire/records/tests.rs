@@ -51,8 +51,9 @@ proptest! {
 
     #[test]
     fn varints_are_as_long_as_reckoned(n in any::<i64>(), shift in 0u32..64) {
-        let mut bytes = [0; 10];
-        prop_assert_eq!(record::write_varint(n >> shift, &mut bytes), record::varint_len(n >> shift));
+        let mut bytes = Vec::new();
+        record::write_varint(n >> shift, &mut bytes);
+        prop_assert_eq!(bytes.len(), record::varint_len(n >> shift));
     }
 
     #[test]
