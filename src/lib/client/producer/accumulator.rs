@@ -45,6 +45,8 @@ struct QueueState {
     open: Option<OpenBatch>,
     full: VecDeque<OpenBatch>,
     announced: bool,
+    /// The bytes and the tag runs of the last batch that the sender took; `None` until a batch is opened.
+    last_size: Option<(usize, usize)>,
 }
 
 /// A topic, and where its records can go.
@@ -81,7 +83,11 @@ pub(super) struct Accumulator {
     announced: Mutex<Vec<Arc<PartitionQueue>>>,
     /// Wakes the sender.
     pub(super) wake: Notify,
+    /// Wakes the sender for a new batch that may linger. Unlike `wake`, it can be served late.
+    pub(super) opened: Notify,
     charged: AtomicUsize,
+    /// The number of queues that have ever had a batch.
+    queues_count: AtomicUsize,
     /// Batches from their first record to their outcome.
     outstanding: AtomicU64,
     idle: Notify,
@@ -208,7 +214,9 @@ impl Accumulator {
             leaderless: AtomicBool::new(false),
             announced: Mutex::default(),
             wake: Notify::new(),
+            opened: Notify::new(),
             charged: AtomicUsize::new(0),
+            queues_count: AtomicUsize::new(0),
             outstanding: AtomicU64::new(0),
             idle: Notify::new(),
             room: Notify::new(),
@@ -265,7 +273,9 @@ impl Accumulator {
             let timestamp = record.timestamp.map_or_else(|| pen.now.read(), |at| at.0);
             if let Ok(nth) = open.builder.append(timestamp, record.key, record.value, record.headers) {
                 tag_run(&mut open.tags, tag);
-                open.waiters.extend(waiter.map(|waiter| (nth, waiter)));
+                if let Some(waiter) = waiter {
+                    open.waiters.push((nth, waiter));
+                }
                 return Ok(());
             }
         }
@@ -294,7 +304,8 @@ impl Accumulator {
         // A new batch may come after a pause of any length.
         pen.now = Now::default();
         let timestamp = record.timestamp.map_or_else(|| pen.now.read(), |at| at.0);
-        let buffer = lock(&self.spare).pop().unwrap_or_default();
+        let (buffer, mut tags) = self.allocate(state);
+        tags.push((tag, 1));
         let mut options = self.options(pen.compression);
         options.bytes_max = options.bytes_max.min(pen.batch_bytes_max.unwrap_or(usize::MAX));
         let mut builder = BatchBuilder::with_buffer(options, buffer);
@@ -303,7 +314,7 @@ impl Accumulator {
             return Err(PushError::TooLarge { bytes_len, bytes_max: i32::MAX as usize });
         }
         let waiters = waiter.map(|waiter| (0, waiter)).into_iter().collect();
-        let opened = OpenBatch { builder, tags: vec![(tag, 1)], waiters, opened: Instant::now(), charged };
+        let opened = OpenBatch { builder, tags, waiters, opened: Instant::now(), charged };
         self.outstanding.fetch_add(1, Ordering::AcqRel);
         if let Some(full) = state.open.replace(opened) {
             state.full.push_back(full);
@@ -311,8 +322,22 @@ impl Accumulator {
         if !std::mem::replace(&mut state.announced, true) {
             lock(&self.announced).push(Arc::clone(queue));
         }
-        self.wake.notify_one();
+        if state.full.is_empty() { &self.opened } else { &self.wake }.notify_one();
         Ok(())
+    }
+
+    /// Returns the record and tag buffers of a new batch, sized like the partition's last one so that they rarely have to grow.
+    /// Each partition preallocates at most an equal share of `buffer.memory`.
+    fn allocate(&self, state: &mut QueueState) -> (Vec<u8>, Vec<(u64, u32)>) {
+        let (bytes_len, runs_count) = *state.last_size.get_or_insert_with(|| {
+            self.queues_count.fetch_add(1, Ordering::Relaxed);
+            (0, 0)
+        });
+        let share = self.config.buffer_bytes / self.queues_count.load(Ordering::Relaxed).max(1);
+        let capacity = (bytes_len + bytes_len / 4).min(self.config.batch_bytes).min(share);
+        let spare = lock(&self.spare).pop().filter(|spare| spare.capacity() >= bytes_len.min(capacity));
+        let runs_max = (share - capacity) / size_of::<(u64, u32)>();
+        (spare.unwrap_or_else(|| Vec::with_capacity(capacity)), Vec::with_capacity((runs_count + runs_count / 4).min(runs_max)))
     }
 
     /// Charges up to `wanted` bytes and a step more. The first batch of all may be larger than the whole buffer.
@@ -451,6 +476,13 @@ impl Drop for Flushing<'_> {
     }
 }
 
+impl QueueState {
+    fn ready(&mut self, batch: OpenBatch) -> Head {
+        self.last_size = Some((batch.builder.bytes_len(), batch.tags.len()));
+        Head::Ready(batch)
+    }
+}
+
 impl PartitionQueue {
     pub(super) fn new(tp: TopicPartition) -> Arc<PartitionQueue> {
         Arc::new(PartitionQueue { tp, state: Mutex::default(), pinned: Mutex::default() })
@@ -460,7 +492,7 @@ impl PartitionQueue {
     pub(super) fn head(&self, now: Instant, forced: bool, open_at: impl FnOnce(Instant) -> Instant) -> Head {
         let mut state = lock(&self.state);
         if let Some(full) = state.full.pop_front() {
-            return Head::Ready(full);
+            return state.ready(full);
         }
         let Some(open) = &state.open else {
             state.announced = false;
@@ -470,7 +502,7 @@ impl PartitionQueue {
         if !forced && now < at {
             return Head::Waits(at);
         }
-        state.open.take().map_or(Head::Empty, Head::Ready)
+        state.open.take().map_or(Head::Empty, |open| state.ready(open))
     }
 
     /// Whether nothing is there. The next record announces it again.
@@ -502,6 +534,10 @@ impl PartitionQueue {
         state.full.len() + usize::from(state.open.as_ref().is_some_and(is_overdue))
     }
 
+    pub(super) fn has_full_batch(&self) -> bool {
+        !lock(&self.state).full.is_empty()
+    }
+
     /// When the oldest batch was opened.
     pub(super) fn oldest(&self) -> Option<Instant> {
         let state = lock(&self.state);
@@ -510,6 +546,7 @@ impl PartitionQueue {
 }
 
 /// About what a record takes in its batch.
+#[inline]
 fn record_len(record: &NewRecord<'_>) -> usize {
     let headers: usize = record.headers.iter().map(|header| 10 + header.key.len() + header.value.map_or(0, <[u8]>::len)).sum();
     32 + record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) + headers
@@ -538,6 +575,18 @@ mod tests {
                 accumulator.push(&queue, &NewRecord::default(), &mut Pen::default(), 0, None).expect("room");
             }
         }
+    }
+
+    #[test]
+    fn preallocation_is_limited_to_a_share_of_the_buffer() {
+        let accumulator = Accumulator::new(ProducerConfig { buffer_bytes: 100_000, ..ProducerConfig::default() });
+        let allocated = |last_size| {
+            let (buffer, tags) = accumulator.allocate(&mut QueueState { last_size, ..QueueState::default() });
+            (buffer.capacity(), tags.capacity())
+        };
+        assert_eq!([None; 10].map(allocated), [(0, 0); 10]);
+        assert_eq!(allocated(Some((4000, 40))), (5000, 50));
+        assert_eq!(allocated(Some((90_000, 900))), (10_000, 0));
     }
 
     #[test]

@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use tokio::sync::oneshot;
 
 use super::error::partitions_text;
@@ -218,7 +219,7 @@ impl Producer {
         let accumulator = Arc::new(Accumulator::new(client.config().producer.clone()));
         let mut sender = Sender::new(client.clone(), Arc::clone(&accumulator), tell, transactions.clone());
         sender.after_failure = after_failure;
-        tokio::spawn(sender.run());
+        tokio::spawn(sender.run().boxed());
         Producer { client: client.clone(), accumulator, transactions }
     }
 

@@ -37,6 +37,7 @@ impl Chooser {
     ///
     /// # Panics
     /// Where there is none: a topic has a partition.
+    #[inline]
     pub fn choose(&mut self, key: Option<&[u8]>, bytes_len: usize, count: usize, led: &[usize], backlog: impl Fn(usize) -> usize) -> usize {
         assert!(0 < count, "a topic has a partition");
         assert!(!led.is_empty(), "without any leader all are as good");
@@ -108,13 +109,12 @@ fn fnv1a_partition(key: &[u8], count: usize) -> usize {
 fn murmur2(data: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;
     let mut hash = 0x9747_b28c ^ data.len() as u32;
-    let mut words = data.chunks_exact(4);
-    for word in words.by_ref() {
-        let mut k = word.iter().rev().fold(0u32, |k, byte| k << 8 | u32::from(*byte)).wrapping_mul(M);
+    let (words, rest) = data.as_chunks();
+    for word in words {
+        let mut k = u32::from_le_bytes(*word).wrapping_mul(M);
         k ^= k >> 24;
         hash = hash.wrapping_mul(M) ^ k.wrapping_mul(M);
     }
-    let rest = words.remainder();
     if !rest.is_empty() {
         hash ^= rest.iter().rev().fold(0u32, |k, byte| k << 8 | u32::from(*byte));
         hash = hash.wrapping_mul(M);

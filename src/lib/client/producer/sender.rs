@@ -4,11 +4,12 @@
 //! The producer's identity changes only when nothing is in flight and the fate of every batch is known ([`Sender::renew`]): then no
 //! batch that may be stored under the old identity is sent under the new one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use tokio::task::JoinSet;
 
 use super::Deliveries;
@@ -50,6 +51,10 @@ pub(super) struct Sender {
     pub(super) identity: IdentityState,
     pub(super) lanes: BTreeMap<TopicPartition, Lane>,
     active: BTreeSet<TopicPartition>,
+    /// The end of the [`Sender::scan_interval`] that began with the last scan of all active partitions.
+    next_scan: Instant,
+    /// Whether something should not wait for `next_scan`, such as a full batch, a nudge or a flush.
+    is_urgent: bool,
     links: BTreeMap<BrokerId, Link>,
     tasks: JoinSet<Done>,
     /// Metadata are being asked for.
@@ -94,6 +99,8 @@ struct Link {
     /// Why the last try to connect came to nothing.
     failure: Option<ClientError>,
     in_flight: usize,
+    /// The partitions that the last scan skipped because of the in-flight limit, longest waiting first.
+    deferred: VecDeque<TopicPartition>,
     /// The number of the next request, counted over all connections.
     next_sent: u64,
     /// The number of the request whose answer is next.
@@ -155,6 +162,8 @@ impl Sender {
             identity,
             lanes: BTreeMap::new(),
             active: BTreeSet::new(),
+            next_scan: Instant::now(),
+            is_urgent: false,
             links: BTreeMap::new(),
             tasks: JoinSet::new(),
             refreshing: false,
@@ -192,8 +201,10 @@ impl Sender {
             self.identify();
             let wake_at = self.dispatch(now).await.min(refreshed + age_max);
             self.refresh();
+            let next_scan = self.next_scan;
             tokio::select! {
-                () = accumulator.wake.notified() => (),
+                () = async { wait_until(next_scan).await; accumulator.opened.notified().await } => (),
+                () = accumulator.wake.notified() => self.is_urgent = true,
                 Some(done) = self.tasks.join_next() => {
                     if let Ok(done) = done { self.on_done(done) }
                     while let Some(Ok(done)) = self.tasks.try_join_next() {
@@ -203,6 +214,11 @@ impl Sender {
                 () = tokio::time::sleep_until(wake_at.into()) => (),
             }
         }
+    }
+
+    /// Boxes the task, so that Tokio's task code is compiled for only one future type.
+    fn spawn(&mut self, task: impl Future<Output = Done> + Send + 'static) {
+        self.tasks.spawn(task.boxed());
     }
 
     fn knows_every_fate(&self) -> bool {
@@ -230,7 +246,7 @@ impl Sender {
         }
         self.identity = IdentityState::Asked;
         let client = self.client.clone();
-        self.tasks.spawn(async move {
+        self.spawn(async move {
             let request = InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..InitProducerIdRequest::default() };
             let identified = client.retry("InitProducerId", async || {
                 let response = client.call_any_on(crate::client::Lane::Produce, &request).await?;
@@ -251,12 +267,14 @@ impl Sender {
         let mut ready: BTreeMap<BrokerId, (usize, Vec<(TopicPartition, Batch)>)> = BTreeMap::new();
         let mut joining = BTreeSet::new();
         let mut cut_off = None;
-        // Without answers nothing but this keeps the batches of a partition in order.
-        let in_flight_max = if self.accumulator.config.acks == Acks::None { 1 } else { self.accumulator.config.in_flight_max };
-        // There may be no room for all of them: who waited longest comes first.
-        let mut active: Vec<TopicPartition> = self.active.iter().cloned().collect();
-        active.sort_by_cached_key(|tp| self.lanes.get(tp).and_then(|lane| lane.last_sent));
-        for tp in active {
+        let in_flight_max = self.in_flight_max();
+        self.is_urgent |= forced;
+        let resumes = !self.should_scan(now);
+        let mut scan = if resumes { Vec::new() } else { self.start_scan(now) }.into_iter();
+        loop {
+            let has_room = |broker, in_flight| in_flight + ready.get(&broker).map_or(0, |(len, _)| len / REQUEST_BYTES) < in_flight_max;
+            let mut open = self.links.iter_mut().filter(|(broker, link)| has_room(**broker, link.in_flight));
+            let Some(tp) = scan.next().or_else(|| open.find_map(|(_, link)| link.deferred.pop_front())) else { break };
             self.expire(&tp, now);
             // Race: the partition is empty at this look, the caller ends its transaction, begins the next and pushes, and the batch is there
             // below. It was not admitted, and would leave under the epoch that has ended: it is for the next round.
@@ -278,8 +296,8 @@ impl Sender {
                 cut_off = cut_off.or_else(|| self.cut_off(&tp, Some(leader), now));
                 continue;
             };
-            let requests_begun = ready.get(&leader).map_or(0, |(bytes_len, _)| bytes_len / REQUEST_BYTES);
-            if in_flight_max <= in_flight + requests_begun {
+            if !has_room(leader, in_flight) {
+                self.links.entry(leader).or_default().deferred.push_back(tp);
                 continue;
             }
             let next = match has_batches {
@@ -287,6 +305,9 @@ impl Sender {
                 false if self.lanes.get(&tp).is_none_or(Lane::is_done) => Next::Nothing,
                 false => Next::Later,
             };
+            if matches!(next, Next::Send(_) | Next::Later) && !self.is_urgent {
+                self.is_urgent = self.lanes.get(&tp).is_some_and(|lane| lane.queue.has_full_batch());
+            }
             match next {
                 Next::Send(batch) => {
                     let (bytes_len, batches) = ready.entry(leader).or_default();
@@ -301,7 +322,11 @@ impl Sender {
                 Next::Nothing => drop(self.active.remove(&tp)),
             }
         }
-        *lock(&self.accumulator.setback.cut_off) = cut_off;
+        if resumes {
+            wake_at = if self.should_scan(now) { now } else { self.next_scan };
+        } else {
+            *lock(&self.accumulator.setback.cut_off) = cut_off;
+        }
         self.join(joining);
         // Where one batch left there may be more: the next round comes at once.
         if !ready.is_empty() {
@@ -311,6 +336,33 @@ impl Sender {
             self.send(broker, batches).await;
         }
         wake_at
+    }
+
+    fn in_flight_max(&self) -> usize {
+        // Without responses, only this limit keeps the batches of a partition in order.
+        if self.accumulator.config.acks == Acks::None { 1 } else { self.accumulator.config.in_flight_max }
+    }
+
+    /// Returns whether to visit all active partitions, instead of only the deferred ones. With many partitions, a scan after every
+    /// response would cost more than the requests do.
+    fn should_scan(&self, now: Instant) -> bool {
+        let needs_work = |link: &Link| link.deferred.is_empty() && link.in_flight < self.in_flight_max();
+        now >= self.next_scan || (self.is_urgent && self.links.values().any(needs_work))
+    }
+
+    /// Returns the active partitions, longest waiting first, because the in-flight limit may not admit all of them.
+    fn start_scan(&mut self, now: Instant) -> Vec<TopicPartition> {
+        self.next_scan = now + self.scan_interval();
+        self.is_urgent = false;
+        self.links.values_mut().for_each(|link| link.deferred.clear());
+        let mut active: Vec<TopicPartition> = self.active.iter().cloned().collect();
+        active.sort_by_cached_key(|tp| self.lanes.get(tp).and_then(|lane| lane.last_sent));
+        active
+    }
+
+    /// How long a scan may be postponed. It is zero for up to 50 active partitions, or if `linger.ms` is set.
+    fn scan_interval(&self) -> Duration {
+        if self.accumulator.config.linger.is_some() { Duration::ZERO } else { (self.default_linger() - LINGER) / 4 }
     }
 
     /// Whether a partition's batches may leave, as far as a transaction or an earlier failure is concerned. One that the coordinator has to be
@@ -337,7 +389,7 @@ impl Sender {
         if !transactions.joining() {
             return;
         }
-        self.tasks.spawn(async move {
+        self.spawn(async move {
             transactions.join(partitions).await;
             Done::Joined
         });
@@ -388,8 +440,7 @@ impl Sender {
             Head::Empty if !lane.is_in_flight() => Next::Nothing,
             Head::Empty => Next::Later,
             // Each round looks at all of them, so those that are due about the same time leave together.
-            Head::Waits(at) if linger.is_none() => Next::At(at.max(now + by_default.saturating_sub(LINGER) / 4)),
-            Head::Waits(at) => Next::At(at),
+            Head::Waits(at) => Next::At(at.max(now + self.scan_interval())),
             Head::Ready(open) => {
                 let sequence = lane.take_sequence(open.builder.records_count());
                 let batch = Batch::seal(open, identity, sequence);
@@ -454,7 +505,7 @@ impl Sender {
         if acks == Acks::None {
             self.accumulator.unacknowledged.record(broker, &connection);
             // A broker that reads no more must not hold up what is for the others.
-            self.tasks.spawn(async move {
+            self.spawn(async move {
                 let sent = connection.send_unanswered(cap, &request, slots).await;
                 Done::Answered(broker, number, Answered { answer: sent.map(|()| None), batches })
             });
@@ -463,7 +514,7 @@ impl Sender {
         match connection.submit(cap, &request, slots).await {
             Err(error) => self.on_done(Done::Answered(broker, number, Answered { answer: Err(error), batches })),
             Ok(pending) => {
-                self.tasks.spawn(async move {
+                self.spawn(async move {
                     let answer = connection.answer(pending).await.map(|response| Some(with_names(response, &request)));
                     Done::Answered(broker, number, Answered { answer, batches })
                 });
@@ -537,7 +588,7 @@ impl Sender {
         self.refresh_wanted |= link.connection.take().is_some();
         if !std::mem::replace(&mut link.connecting, true) {
             let client = self.client.clone();
-            self.tasks.spawn(async move {
+            self.spawn(async move {
                 let connected = client.connection(Target::Broker(broker), crate::client::Lane::Produce).await;
                 Done::Connected(broker, connected)
             });
@@ -554,7 +605,7 @@ impl Sender {
         let client = self.client.clone();
         let accumulator = Arc::clone(&self.accumulator);
         let wait = client.config().retry_delay();
-        self.tasks.spawn(async move {
+        self.spawn(async move {
             let names: Vec<TopicName> = lock(&accumulator.topics).keys().cloned().collect();
             // A failure shows again with the next batch; what counts is that it is not asked in a tight loop.
             if client.metadata_once(Topics::Named(&names), false).await.is_err() {
@@ -637,6 +688,7 @@ impl Sender {
     }
 
     fn on_done(&mut self, done: Done) {
+        self.is_urgent |= !matches!(done, Done::Answered(..));
         match done {
             Done::Refreshed => self.refreshing = false,
             Done::Connected(broker, connected) => {
@@ -687,6 +739,13 @@ impl Sender {
 
     pub(super) fn want_refresh(&mut self) {
         self.refresh_wanted = true;
+    }
+}
+
+/// Unlike Tokio's timer, does not round a deadline that has just passed up to the next millisecond.
+async fn wait_until(deadline: Instant) {
+    if deadline > Instant::now() {
+        tokio::time::sleep_until(deadline.into()).await;
     }
 }
 

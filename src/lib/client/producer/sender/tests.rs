@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 
 use super::*;
+use crate::client::fake::Broker;
 use crate::client::producer::NewRecord;
 use crate::client::producer::accumulator::{PartitionQueue, Pen};
 use crate::client::{BrokerInfo, ClientConfig, PartitionInfo, TopicInfo};
@@ -296,4 +297,39 @@ async fn records_that_wait_long_for_their_leader_are_told() {
     sender.fail_all(&ClientError::Closed("producer"));
     sender.dispatch(now + CUT_OFF_AFTER).await;
     assert!(setback.cut_off().is_none(), "nothing waits any more");
+}
+
+#[tokio::test]
+async fn deferred_partitions_are_sent_between_scans() {
+    let broker = Broker::start(|_, _| Some(ErrorCode::None)).await;
+    let (mut sender, first) = sender();
+    sender.client = broker.client(|_| ());
+    let mut topic = sender.client.topic(&first.topic, false).await.expect("exists");
+    let template = topic.partitions[0].clone();
+    for index in (1..100).filter_map(PartitionIndex::new) {
+        let tp = TopicPartition { partition: index, ..first.clone() };
+        topic.partitions.push(PartitionInfo { index, ..template.clone() });
+        sender.lanes.insert(tp.clone(), Lane::new(PartitionQueue::new(tp.clone())));
+        push(&sender, &tp, 0, &[0; REQUEST_BYTES / 10]);
+        sender.active.insert(tp);
+    }
+    let leader = template.leader.expect("has one");
+    let connected = sender.client.connection(Target::Broker(leader), crate::client::Lane::Produce).await;
+    sender.on_done(Done::Connected(leader, connected));
+    sender.client.update(|cluster| cluster.topics = [(first.topic.clone(), topic)].into());
+
+    let (start, ms) = (Instant::now(), Duration::from_millis(1));
+    let next_scan = start + sender.scan_interval();
+    let sent_count = |sender: &Sender| sender.lanes.values().filter(|lane| lane.is_in_flight()).count();
+    sender.dispatch(start).await;
+    assert_eq!((sender.dispatch(start + ms).await, sent_count(&sender)), (next_scan, 51));
+    for (in_flight, expected) in [(4, 61), (0, 100), (0, 100)] {
+        sender.is_urgent = true;
+        assert_eq!(sender.next_scan, next_scan);
+        sender.links.entry(leader).or_default().in_flight = in_flight;
+        sender.dispatch(start + ms).await;
+        assert_eq!(sent_count(&sender), expected);
+    }
+    assert_eq!(sender.next_scan, next_scan + ms, "urgent work starts a scan once nothing is deferred");
+    assert_eq!([next_scan, next_scan + ms].map(|now| sender.should_scan(now)), [false, true]);
 }
