@@ -35,12 +35,12 @@ impl RetentionCheck {
         let is_expired = |ms: &mut i64| *ms < now_ms().saturating_sub(oldest.0);
         let fetch = |(endpoint, topic): ClusterTopic<'_>| retention_ms(&try_describe(endpoint, [topic]).pop()??);
         let key = from.unwrap_or(to).1;
-        let is_known = self.0.contains_key(key);
-        let kept = self.0.entry(key.clone()).or_insert_with(|| fetch(to));
-        if is_known && kept.as_mut().is_some_and(is_expired) {
-            // The cached value may be stale.
-            *kept = fetch(to);
+        if self.0.get_mut(key).is_some_and(|cached| !cached.as_mut().is_some_and(is_expired)) {
+            return None;
         }
+        // A cached value may be stale.
+        let kept = self.0.entry(key.clone()).or_default();
+        *kept = fetch(to);
         let ms = kept.take_if(is_expired).filter(|ms| from.and_then(fetch).is_none_or(|source_ms| *ms < source_ms))?;
         let (target, time) = (to.1, format_time(oldest.0));
         Some(format!(

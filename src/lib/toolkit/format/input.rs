@@ -1,5 +1,6 @@
 //! The input pipeline: [`InputDecoder`] decompresses and transcodes a stream, and [`RecordParser`] frames it and maps each frame to a record.
 
+mod canonical;
 mod decode;
 mod documents;
 pub(super) mod envelope;
@@ -76,6 +77,7 @@ impl Delimiter {
         }
     }
 
+    #[inline]
     fn bytes(&self) -> &[u8] {
         match self {
             Delimiter::Byte(byte) => std::slice::from_ref(byte),
@@ -154,7 +156,7 @@ impl Delimited {
 }
 
 /// Splits at the first key delimiter. Text without one has no key.
-#[inline]
+#[inline(always)]
 fn split_key<'a>(delimiter: Option<&Delimiter>, text: &'a [u8]) -> InputRecord<'a> {
     let (key, value) = match delimiter.and_then(|delimiter| piece(delimiter, text, false)) {
         Some((key, consumed)) => (Some(Cow::Borrowed(key)), &text[consumed..]),

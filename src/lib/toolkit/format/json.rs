@@ -43,11 +43,13 @@ impl<'a> Scanner<'a> {
         Ok(&self.input[start..self.at])
     }
 
+    #[inline]
     fn peek(&self) -> Result<u8, SyntaxError> {
         self.input.get(self.at).copied().ok_or(SyntaxError::Incomplete)
     }
 
     /// Skips whitespace and returns the next byte without consuming it.
+    #[inline]
     fn next_token(&mut self) -> Result<u8, SyntaxError> {
         while self.accept(is_whitespace) {
             self.has_whitespace = true;
@@ -55,6 +57,7 @@ impl<'a> Scanner<'a> {
         self.peek()
     }
 
+    #[inline]
     fn accept(&mut self, wanted: impl Fn(u8) -> bool) -> bool {
         let found = self.peek().is_ok_and(wanted);
         if found {
@@ -63,12 +66,14 @@ impl<'a> Scanner<'a> {
         found
     }
 
+    #[inline]
     fn require(&mut self, what: &'static str, wanted: impl Fn(u8) -> bool) -> Result<(), SyntaxError> {
         self.peek()?;
         if self.accept(wanted) { Ok(()) } else { Err(SyntaxError::Expected(what)) }
     }
 
-    fn skip_value(&mut self, depth: usize) -> Result<(), SyntaxError> {
+    /// Moves past a value that is nested in `depth` arrays and objects.
+    pub fn skip_value(&mut self, depth: usize) -> Result<(), SyntaxError> {
         match self.next_token()? {
             b'"' => self.skip_string(),
             b'-' | b'0'..=b'9' => self.skip_number(),
@@ -142,6 +147,7 @@ impl<'a> Scanner<'a> {
     }
 }
 
+#[inline]
 pub(super) fn is_whitespace(byte: u8) -> bool {
     matches!(byte, b' ' | b'\n' | b'\r' | b'\t')
 }

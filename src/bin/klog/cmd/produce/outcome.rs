@@ -168,8 +168,10 @@ impl Outcome {
     }
 
     /// The client has a record, and will say what became of it.
+    #[inline]
     pub fn hand_over(&self) {
-        self.handed.fetch_add(1, Ordering::Relaxed);
+        // Only the reading thread writes this counter, so it needs no locked instruction.
+        self.handed.store(self.handed.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
     }
 
     /// How many records the client has told the fate of, where it still has others.

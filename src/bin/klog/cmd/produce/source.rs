@@ -16,7 +16,9 @@ use nix::sys::termios::{LocalFlags, tcgetattr};
 use crate::output::is_abandoned;
 use crate::process::signals::{Ready, StopFd};
 
-/// How much is read at once. A record may be longer: the buffer grows to hold it.
+/// The size of one read, small enough to still be in the L2 cache when it is parsed.
+const READ_BYTES: usize = 128 << 10;
+/// The initial size of the buffer. A record may be longer: the buffer grows to hold it.
 const CHUNK_BYTES: usize = 1 << 20;
 /// Reading a long record continues for this long per buffered chunk, or until the input pauses this long, before it is parsed again.
 const READ_ON_FOR: Duration = Duration::from_millis(100);
@@ -197,8 +199,10 @@ impl<'a> Source<'a> {
 
     /// Returns `None` if no input is ready.
     fn read(&mut self) -> io::Result<Option<Filled>> {
+        // An incomplete record is parsed again after each read, so reads grow with it.
+        let end = self.buffer.len().min(READ_BYTES + 4 * self.to);
         loop {
-            match self.decoder.read(&mut self.buffer[self.to..]) {
+            match self.decoder.read(&mut self.buffer[self.to..end]) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
                 // ^C ends whoever writes into the pipe, too, maybe in the middle of a record.
                 Ok(0) | Err(_) if self.waits && self.stop.asked() => return Ok(Some(Filled::Stopped)),

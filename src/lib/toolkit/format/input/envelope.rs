@@ -61,7 +61,7 @@ pub fn parse(document: &[u8]) -> Result<Option<InputRecord<'_>>, String> {
     Ok((!is_control).then_some(record))
 }
 
-fn read_headers<'a>(headers: &mut Vec<InputHeader<'a>>, list: &'a [u8]) -> Result<(), String> {
+pub(super) fn read_headers<'a>(headers: &mut Vec<InputHeader<'a>>, list: &'a [u8]) -> Result<(), String> {
     if !matches!(list.first(), Some(b'[' | b'{' | b'n')) {
         return Err("headers must be an array or an object".to_owned());
     }

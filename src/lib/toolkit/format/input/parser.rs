@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use memchr::{memchr, memchr_iter};
 
+use super::canonical::{self, CanonicalLine};
 use super::documents::{DocumentSplitter, Frame};
 use super::header::Header;
 use super::table::{TableParser, padding_len};
@@ -28,6 +29,7 @@ pub struct RecordParser<'f> {
     warnings: Warnings,
     documents: DocumentSplitter,
     compacted: Vec<u8>,
+    unescaped: Vec<u8>,
     /// `None` until the header is found.
     table: Option<TableParser>,
 }
@@ -49,6 +51,7 @@ impl<'f> RecordParser<'f> {
             warnings: Warnings::default(),
             documents: DocumentSplitter::default(),
             compacted: Vec::new(),
+            unescaped: Vec::new(),
             table: None,
         }
     }
@@ -71,7 +74,7 @@ impl<'f> RecordParser<'f> {
                 Ok(ParseStep::Record(InputRecord { value: Some(Cow::Borrowed(input)), ..InputRecord::default() }, input.len()))
             }
             Framing::Format(format) => format.step(input, at_end),
-            Framing::JsonLines => self.step_json(input, at_end, None),
+            Framing::JsonLines => self.step_envelope(input, at_end),
             Framing::Json(fields) => limit_size(self.step_json(input, at_end, Some(fields)), input),
             Framing::Csv(fields) => limit_size(self.step_table(input, at_end, b",;\t|", fields), input),
             Framing::Tsv(fields) => limit_size(self.step_table(input, at_end, b"\t", fields), input),
@@ -110,6 +113,20 @@ impl<'f> RecordParser<'f> {
             _ => {}
         }
         Some(ending)
+    }
+
+    fn step_envelope<'a>(&'a mut self, input: &'a [u8], at_end: bool) -> Result<ParseStep<'a>, InputError> {
+        if self.documents == DocumentSplitter::Sequence
+            && let Some(CanonicalLine { mut record, buffered_len, consumed }) = canonical::parse(input, &mut self.unescaped)
+            && !record.timestamp.is_some_and(|ms| LIKELY_SECONDS.contains(&ms))
+        {
+            if let Some(len) = buffered_len {
+                record.value = Some(Cow::Borrowed(&self.unescaped[..len]));
+            }
+            self.line += 1;
+            return Ok(ParseStep::Record(record, consumed));
+        }
+        self.step_json(input, at_end, None)
     }
 
     /// Without `fields`, each document is an envelope.
@@ -232,6 +249,16 @@ mod tests {
         check(&json, "[1, 2]\n[3]\n", &["[1,2]", "[3]"]);
         check(&json, "[1, 2]\n", &["1", "2"]);
         check(&json, "12\n\"a\"\n[1, 2]\n34", &["12", "\"a\"", "[1,2]", "34"]);
+    }
+
+    #[test]
+    fn canonical_envelopes_count_as_lines() {
+        let input = "{\"value\":\"a\\tb\"}\n".repeat(3) + "{\nx}";
+        check(
+            &Framing::JsonLines,
+            &input,
+            &["a\tb", "a\tb", "a\tb", "! invalid JSON: expected a name in double quotes at line 5 column 1"],
+        );
     }
 
     #[test]
