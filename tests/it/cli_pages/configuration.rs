@@ -5,6 +5,7 @@ use std::path::Path;
 
 use klog::client::PROPERTIES;
 use klog::config::{BrokerConfig, Key, Rule, Scope, Settings, keys};
+use klog::registry::RegistryProperty;
 
 /// The text above this line is edited in the page itself.
 const MARKER: &str = "<!-- Generated from here on. To update: UPDATE_EXPECT=1 cargo test --test it cli_pages -->\n";
@@ -34,6 +35,7 @@ fn tables() -> String {
     }
     text.push_str(&heading("Client properties", &["Property", "Values"]));
     text.extend(PROPERTIES.iter().map(|property| row(&[code(property.key), escape(property.expects)])));
+    text.extend(RegistryProperty::all().map(|property| row(&[code(&property.key), escape(property.expects)])));
     text
 }
 
