@@ -45,6 +45,8 @@ pub enum ToolErrorKind {
     TopicHidden,
     /// Other mirrors copy the target topic back to the source.
     MirrorLoop,
+    /// Copying would overwrite a schema in the target's registry.
+    SchemaConflict,
     /// No selected topic can be mirrored any more.
     NoTopicsLeft,
     /// The producer rejected a record before sending it.

@@ -26,6 +26,7 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::TargetReplaced => Failure::failed("other_cluster", message),
             ToolErrorKind::TopicHidden => Failure::failed("topic_hidden", message),
             ToolErrorKind::MirrorLoop => Failure::failed("mirror_loop", message),
+            ToolErrorKind::SchemaConflict => Failure::failed("schema_conflict", message),
             ToolErrorKind::NoTopicsLeft => Failure::failed("failed", message),
             ToolErrorKind::RecordRejected => Failure::failed("not_stored", message),
             ToolErrorKind::GroupInUse => Failure::failed("group_in_use", message),

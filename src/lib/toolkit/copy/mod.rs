@@ -5,6 +5,7 @@
 pub mod checkpoint;
 mod group;
 pub mod offset_map;
+mod schemas;
 mod stall;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,7 @@ use crate::types::{Offset, TopicId, TopicName, TopicPartition};
 use checkpoint::CopyCheckpoint;
 pub use group::check_checkpoint_group;
 use offset_map::OffsetMap;
+pub use schemas::check_schema_conflicts;
 use stall::StallMonitor;
 
 /// The longest wait for records in one poll.

@@ -55,7 +55,7 @@ impl Mirror<'_> {
         };
         let topic_configs = self.to.wait(together(topics.iter().map(|topic| self.plan_configs(topic, target))));
         for ((topic, tps), topic_configs) in topics.iter().zip(&each).zip(topic_configs) {
-            on_event(match topic_configs {
+            on_event(match self.check_schemas(topic, target).and(topic_configs) {
                 Ok(configs) => PlanEvent::Topic { topic, records: tps.iter().filter_map(left).sum(), configs },
                 Err(error) => PlanEvent::TopicFailed(topic, error),
             });

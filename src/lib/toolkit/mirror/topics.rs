@@ -7,6 +7,7 @@ use crate::client::{
     AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Isolation, NewTopic,
     TopicInfo, try_together,
 };
+use crate::toolkit::copy::check_schema_conflicts;
 use crate::toolkit::copy::offset_map::OffsetMap;
 use crate::toolkit::format::text::shell_quote;
 use crate::toolkit::offsets::{self, Watermarks};
@@ -31,8 +32,14 @@ impl Mirror<'_> {
     /// Creates or updates the target topics and returns those that are ready. Topics that the target rejects are skipped.
     pub fn prepare_topics(&self, topics: Vec<TopicInfo>, target: &Cluster) -> Result<Vec<TopicInfo>, ToolError> {
         let is_new = |topic: &TopicInfo| !target.topics.contains_key(&topic.name);
-        let topics = topics.into_iter().map(|topic| (topic, NewTopic::default())).collect();
-        let topics = self.for_all(Side::Source, topics, async |topic, new| {
+        let mut checked = Vec::new();
+        for topic in topics {
+            match self.check_schemas(&topic, target) {
+                Ok(()) => checked.push((topic, NewTopic::default())),
+                Err(error) => self.skip_unless_retriable(Skipped::Topic(topic.name.clone()), error)?,
+            }
+        }
+        let topics = self.for_all(Side::Source, checked, async |topic, new| {
             // The source's replication factor may not fit the target.
             *new = NewTopic { replicas: self.options.replicas, ..new_topic_like(self.from.client, topic).await? };
             Ok(())
@@ -58,6 +65,13 @@ impl Mirror<'_> {
         self.skipped.borrow_mut().retain(|what, _| !matches!(what, Skipped::Topic(name) if created.contains(name)));
         self.topic_configs.borrow_mut().extend(topics.iter().map(|(topic, new)| (topic.name.clone(), new.configs.clone())));
         Ok(topics.into_iter().map(|(topic, _)| topic).collect())
+    }
+
+    /// Fails if mirroring `topic` would overwrite a schema in the target's registry.
+    pub(super) fn check_schemas(&self, topic: &TopicInfo, target: &Cluster) -> Result<(), ToolError> {
+        let Some(existing) = target.topics.get(&topic.name) else { return Ok(()) };
+        let hint = "exclude the topic, e.g. with -r -t '[^_].*', and decode the mirrored records with the source's registry";
+        check_schema_conflicts(self.from, topic, self.to, existing, hint)
     }
 
     /// Runs `step` for all topics concurrently and returns those for which it succeeded.

@@ -9,7 +9,8 @@ use klog::toolkit::ToolErrorKind;
 use klog::toolkit::copy::checkpoint::{CheckpointOwner, CopyCheckpoint};
 use klog::toolkit::copy::offset_map::OffsetMap;
 use klog::toolkit::copy::{
-    CLIENT_PROPERTIES, Copier, CopyOutcome, Route, check_checkpoint_group, require_acks, source_truncated, target_deleted, target_truncated,
+    CLIENT_PROPERTIES, Copier, CopyOutcome, Route, check_checkpoint_group, check_schema_conflicts, require_acks, source_truncated,
+    target_deleted, target_truncated,
 };
 use klog::toolkit::offsets::{self, Watermarks};
 use klog::toolkit::topic_config::{lower_limits, new_topic_like, policy_of, try_describe, value_in};
@@ -87,6 +88,10 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
             if is_described && !goes_on {
                 let failure = Failure::usage(format!("topic '{to}' already exists: -p, -r and -c apply only to a new topic"));
                 return Err(failure.hint("omit them to append to the existing topic").into());
+            }
+            if !matches.get_flag("no-records") {
+                let hint = "add the schemas with 'klog schema register' instead, which assigns unused ids";
+                check_schema_conflicts(session.endpoint(), &source, session.endpoint(), &there, hint)?;
             }
             if txn.is_some() && !goes_on {
                 talk.note(format!("copying all of {from}: found no earlier run with this transactional id"));
