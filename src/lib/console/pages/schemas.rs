@@ -1,19 +1,14 @@
 //! The subjects of the schema registry, their versions, and differences between versions.
 
-use std::time::Duration;
-
 use axum::response::Response;
+use imara_diff::{Algorithm, Diff, InternedInput};
 use serde_json::{Value, json};
-use similar::{ChangeTag, TextDiff};
 
 use super::blocking;
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::{payload, render};
 use crate::registry::{SubjectVersion, Version};
-
-/// After this time, the diff is correct but may not be minimal.
-const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     blocking(request, |request| {
@@ -58,14 +53,15 @@ fn summary(version: &SubjectVersion) -> Value {
 
 fn diff(old: &SubjectVersion, new: &SubjectVersion) -> Vec<Value> {
     let [old, new] = [old, new].map(|version| format!("{}\n", payload::indented(&version.text.schema).trim_end()));
-    let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(old.as_str(), new.as_str());
-    let lines = diff.iter_all_changes().map(|change| {
-        let kind = match change.tag() {
-            ChangeTag::Equal => "same",
-            ChangeTag::Delete => "removed",
-            ChangeTag::Insert => "added",
-        };
-        json!({ "kind": kind, "number": change.new_index().map(|index| index + 1), "text": change.value().trim_end() })
+    let diff = Diff::compute(Algorithm::Myers, &InternedInput::new(old.as_str(), new.as_str()));
+    let (mut old, mut new) = ((0..).zip(old.lines()).peekable(), (0..).zip(new.lines()));
+    let lines = std::iter::from_fn(|| {
+        if let Some((_, text)) = old.next_if(|(index, _)| diff.is_removed(*index)) {
+            return Some(json!({ "kind": "removed", "number": null, "text": text.trim_end() }));
+        }
+        let (index, text) = new.next()?;
+        let kind = if old.next_if(|_| !diff.is_added(index)).is_some() { "same" } else { "added" };
+        Some(json!({ "kind": kind, "number": index + 1, "text": text.trim_end() }))
     });
     lines.collect()
 }
