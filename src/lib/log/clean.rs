@@ -2,23 +2,43 @@
 //! `Cleaner`; must never know files. Offsets never change: a batch keeps its first and last offset whatever it loses.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
+
+use siphasher::sip128::SipHasher13;
 
 use super::AbortedTxn;
 use crate::types::WallMs;
 use crate::wire::records::{
-    Attributes, BatchBuilder, BatchHeader, BatchMut, BatchOptions, BatchView, Compression, Header, ProducerStamp, Record, RecordError,
+    Attributes, BatchBuilder, BatchHeader, BatchMut, BatchOptions, BatchView, Compression, Header, ProducerStamp, RecordError,
     TimestampType, Unpacked,
 };
 
 /// The last offset of each key in the part of a log that is to be compacted.
 ///
-/// Keys are kept as 128 bits of two hashes with random seeds, so that memory does not depend on their size and nobody can make two collide.
+/// Keys are kept as 128-bit hashes with a random seed, so that memory does not depend on their size and nobody can make two collide.
 #[derive(Debug)]
 pub struct KeyOffsets {
-    seeds: (RandomState, RandomState),
-    last: HashMap<(u64, u64), i64>,
+    hasher: SipHasher13,
+    last: HashMap<(u64, u64), i64, BuildHasherDefault<Prehashed>>,
     keys_max: usize,
+}
+
+/// A hasher for map keys that are already random.
+#[derive(Default)]
+struct Prehashed(u64);
+
+impl Hasher for Prehashed {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = bytes.iter().fold(self.0, |hash, byte| hash.rotate_left(8) ^ u64::from(*byte));
+    }
+
+    fn write_u64(&mut self, hash: u64) {
+        self.0 = hash;
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
 }
 
 impl KeyOffsets {
@@ -31,7 +51,8 @@ impl KeyOffsets {
 
     /// Of at most so many keys.
     pub fn new(keys_max: usize) -> KeyOffsets {
-        KeyOffsets { seeds: <(RandomState, RandomState)>::default(), last: HashMap::new(), keys_max }
+        let random = RandomState::new();
+        KeyOffsets { hasher: SipHasher13::new_with_keys(random.hash_one(0), random.hash_one(1)), last: HashMap::default(), keys_max }
     }
 
     /// Notes the keys of one more batch; batches come in order of offset, and those of an aborted transaction count for nothing.
@@ -44,24 +65,41 @@ impl KeyOffsets {
         if !self.last.is_empty() && self.keys_max < self.last.len() + records_count {
             return Ok(false);
         }
-        let unpacked = batch.unpack(usize::MAX)?;
-        for record in unpacked.records() {
-            let record = record?;
+        for_each_hashed(&self.hasher, &batch.unpack(usize::MAX)?, |record| {
             if let Some(key) = record.key {
-                self.last.insert(self.hash(key), unpacked.offset_of(&record));
+                self.last.insert(key, record.offset);
             }
-        }
+        })?;
         Ok(true)
     }
 
-    fn hash(&self, key: &[u8]) -> (u64, u64) {
-        (self.seeds.0.hash_one(key), self.seeds.1.hash_one(key))
+    /// Whether the record has a key, and no later record has the same one.
+    fn is_last(&self, record: &HashedRecord) -> bool {
+        record.key.is_some_and(|key| self.last.get(&key).is_none_or(|last| *last <= record.offset))
     }
+}
 
-    /// Whether no record behind `offset` has this key.
-    fn is_last(&self, key: &[u8], offset: i64) -> bool {
-        self.last.get(&self.hash(key)).is_none_or(|last| *last <= offset)
+struct HashedRecord {
+    key: Option<(u64, u64)>,
+    offset: i64,
+    is_tombstone: bool,
+}
+
+/// Calls `each` for every record, in order. Records are parsed and hashed in groups first, so that the CPU can overlap the cache
+/// misses of consecutive table lookups.
+fn for_each_hashed(hasher: &SipHasher13, unpacked: &Unpacked<'_>, mut each: impl FnMut(HashedRecord)) -> Result<(), RecordError> {
+    const GROUP_RECORDS: usize = 128;
+    let mut group = Vec::new();
+    for record in unpacked.records() {
+        let record = record?;
+        let key = record.key.map(|key| hasher.hash(key).as_u64());
+        group.push(HashedRecord { key, offset: unpacked.offset_of(&record), is_tombstone: record.value.is_none() });
+        if group.len() == GROUP_RECORDS {
+            group.drain(..).for_each(&mut each);
+        }
     }
+    group.into_iter().for_each(each);
+    Ok(())
 }
 
 /// Transactions that were aborted: what lies in the range of one, of its producer, is void.
@@ -186,7 +224,7 @@ impl<'a> Cleaner<'a> {
             Horizon::Passed | Horizon::Ahead => out.extend_from_slice(batch.bytes()),
             Horizon::New(horizon) => {
                 let unpacked = batch.unpack(usize::MAX)?;
-                out.extend(rebuild(&unpacked, header.attributes, Some(horizon), |_, _| true)?);
+                out.extend(rebuild(&unpacked, header.attributes, Some(horizon), std::iter::repeat(true))?);
             }
         }
         Ok(())
@@ -200,19 +238,14 @@ impl<'a> Cleaner<'a> {
         }
         let unpacked = batch.unpack(usize::MAX)?;
         let horizon = self.horizon(&header);
-        let stays = |offset: i64, record: &Record<'_>| {
-            let Some(key) = record.key else { return false };
-            let tombstone_gone = record.value.is_none() && matches!(horizon, Horizon::Passed);
-            self.keys.is_last(key, offset) && !tombstone_gone
-        };
-        let (mut kept, mut tombstones) = (0, false);
-        for record in unpacked.records() {
-            let record = record?;
-            if stays(unpacked.offset_of(&record), &record) {
-                kept += 1;
-                tombstones |= record.value.is_none();
-            }
-        }
+        let (mut stays, mut kept, mut tombstones) = (Vec::new(), 0, false);
+        for_each_hashed(&self.keys.hasher, &unpacked, |record| {
+            let is_expired = record.is_tombstone && matches!(horizon, Horizon::Passed);
+            let is_kept = !is_expired && self.keys.is_last(&record);
+            stays.push(is_kept);
+            kept += i32::from(is_kept);
+            tombstones |= is_kept & record.is_tombstone;
+        })?;
         let new_horizon = match horizon {
             Horizon::New(horizon) if tombstones => Some(horizon),
             Horizon::New(_) | Horizon::Ahead | Horizon::Passed => None,
@@ -282,7 +315,7 @@ fn rebuild(
     unpacked: &Unpacked<'_>,
     attributes: Attributes,
     horizon: Option<i64>,
-    stays: impl Fn(i64, &Record<'_>) -> bool,
+    stays: impl IntoIterator<Item = bool>,
 ) -> Result<Vec<u8>, RecordError> {
     let header = unpacked.header();
     let compression = attributes.compression()?;
@@ -293,9 +326,9 @@ fn rebuild(
         builder.set_delete_horizon(horizon);
     }
     let mut headers: Vec<Header<'_>> = Vec::new();
-    for record in unpacked.records() {
+    for (record, stays) in unpacked.records().zip(stays) {
         let record = record?;
-        if !stays(unpacked.offset_of(&record), &record) {
+        if !stays {
             continue;
         }
         headers.clear();
@@ -417,6 +450,13 @@ mod tests {
     fn the_last_of_each_key_stays_at_its_offset() {
         let log = [plain(0, "a=1 b=1 a=2"), plain(3, "c=1"), plain(4, "b=2 c=2")].concat();
         assert_eq!(show(&clean(&log, rules(NOW))), "0-2[2:a=2] 4-5[4:b=2 5:c=2]");
+    }
+
+    #[test]
+    fn a_large_batch_keeps_the_last_record_of_each_key() {
+        let records: String = (0..300).map(|offset| format!("{}=v ", offset / 3)).collect();
+        let kept: Vec<String> = (0..100).map(|key| format!("{}:{key}=v", 3 * key + 2)).collect();
+        assert_eq!(show(&clean(&plain(0, &records), rules(NOW))), format!("0-299[{}]", kept.join(" ")));
     }
 
     #[test]
