@@ -1,10 +1,12 @@
 //! The line to one client, plain or under TLS: bytes come in, bytes and regions of files go out, and nothing here waits. Must never know what
 //! is said on it.
 
-use std::io::{self, BufRead as _, Read, Write};
+use std::io::{self, BufRead as _, IoSlice, Read, Write};
+use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 
 use bytes::{BufMut as _, BytesMut};
+use nix::sys::socket::{MsgFlags, sendmsg};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection};
@@ -42,6 +44,12 @@ impl Read for Raw<'_> {
 impl Write for Raw<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.try_write(bytes)
+    }
+
+    /// The default would make one system call per TLS record.
+    fn write_vectored(&mut self, records: &[IoSlice<'_>]) -> io::Result<usize> {
+        let send = || Ok(sendmsg::<()>(self.0.as_raw_fd(), records, &[], MsgFlags::MSG_NOSIGNAL, None)?);
+        self.0.try_io(Interest::WRITABLE, send)
     }
 
     fn flush(&mut self) -> io::Result<()> {
