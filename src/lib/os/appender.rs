@@ -148,6 +148,9 @@ impl Window {
             let skipped = usize::try_from(whole - start).map_err(io::Error::other)?;
             // Only a hint: a page that was not mapped now is mapped by the append.
             let _ = map.advise_range(Advice::PopulateWrite, skipped, len - skipped);
+        } else {
+            // Otherwise the first fault reads ahead and zeroes the whole window, which a slow partition may never use.
+            let _ = map.advise(Advice::Random);
         }
         Ok(Window { map, start, _counted: MAPPINGS.hold() })
     }
