@@ -19,6 +19,7 @@ mod cli_member;
 mod cli_mirror;
 mod cli_mirror_groups;
 mod cli_mirror_loops;
+mod cli_mirror_schemas;
 mod cli_old;
 mod cli_pages;
 mod cli_partial;
