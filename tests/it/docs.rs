@@ -41,7 +41,7 @@ fn examples_run_and_print_what_is_shown() {
 fn subcommands_and_flags_exist() {
     let help: Value = serde_json::from_slice(&Command::new(KLOG).arg("--help-json").output().unwrap().stdout).unwrap();
     let quoted_or_comment = Regex::new(r#"'[^']*'|"[^"]*"| #.*"#).unwrap();
-    let invocation = Regex::new(r"(?:^|[|&;(]|\s--\s)\s*(?:\w+=\S*\s+)*(?:klog|cargo run --release --) ([^|&;()<>]*)").unwrap();
+    let invocation = Regex::new(r"(?:^|[|&;(]|\s--\s)\s*(?:\w+=\S*\s+)*(?:klog|cargo run --) ([^|&;()<>]*)").unwrap();
     let (mut checked, mut errors) = (0, Vec::new());
     for path in manual() {
         let page = Page::read(&path);
