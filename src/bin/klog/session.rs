@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::ArgMatches;
+use futures_util::FutureExt as _;
 use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, Isolation, LoginMechanism, Topics, with_port};
 use klog::cluster::{self, ClusterError};
 use klog::toolkit::Endpoint;
@@ -81,7 +82,7 @@ impl Session {
         let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKERS_COUNT))?;
         let talk = target.talk;
         let session = Session::connect(runtime, target)?;
-        session.runtime.spawn(tell_quota(session.client.clone(), talk));
+        session.runtime.spawn(tell_quota(session.client.clone(), talk).boxed());
         session.wait(session.client.reach()).map_err(|error| told(error, &session.named))?;
         Ok(session)
     }

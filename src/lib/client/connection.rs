@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt as _;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -194,7 +195,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Line<S> {
             let is_closed = error.kind() == io::ErrorKind::UnexpectedEof;
             shared.end(if is_closed { "the broker closed the connection".to_owned() } else { error.to_string() });
         };
-        tokio::spawn(talk).abort_handle()
+        tokio::spawn(talk.boxed()).abort_handle()
     }
 }
 
@@ -340,10 +341,14 @@ impl Connection {
 
     /// The newest version that both sides have, at most `cap`.
     pub fn version<R: ApiRequest>(&self, cap: i16) -> Result<i16, ClientError> {
-        let (ours_min, ours_max) = R::API.versions();
-        let name = R::API.name();
-        let (min, max) = self.offer.ranges.get(&R::API).copied().ok_or_else(|| self.lacks(name.to_owned()))?;
-        let ours_max = ours_max.min(cap).min(newest_used(R::API));
+        self.common_version(R::API, cap)
+    }
+
+    fn common_version(&self, api: Api, cap: i16) -> Result<i16, ClientError> {
+        let (ours_min, ours_max) = api.versions();
+        let name = api.name();
+        let (min, max) = self.offer.ranges.get(&api).copied().ok_or_else(|| self.lacks(name.to_owned()))?;
+        let ours_max = ours_max.min(cap).min(newest_used(api));
         match max.min(ours_max) {
             version if min <= version && ours_min <= version => Ok(version),
             _ => Err(self.lacks(format!("{name} versions {ours_min} to {ours_max}, only {min} to {max}"))),
@@ -356,9 +361,8 @@ impl Connection {
     }
 
     /// Sends a request in the newest common version and waits for its answer.
-    pub async fn call<R: ApiRequest>(&self, request: &R) -> Result<R::Response, ClientError> {
-        let pending = self.submit(i16::MAX, request, Vec::new()).await?;
-        self.answer(pending).await
+    pub fn call<R: ApiRequest>(&self, request: &R) -> impl Future<Output = Result<R::Response, ClientError>> {
+        self.call_within(request, self.request_timeout)
     }
 
     /// Hands over a request of version at most `cap`. Requests leave in the order of these calls. `slots` are the bytes of the
@@ -386,14 +390,24 @@ impl Connection {
     }
 
     fn encode<R: ApiRequest>(&self, version: i16, request: &R, slots: Vec<Bytes>) -> Result<Encoded, ClientError> {
+        self.encode_with(R::API, version, &|header| encode_request(header, request), slots)
+    }
+
+    fn encode_with(
+        &self,
+        api: Api,
+        version: i16,
+        encode: &dyn Fn(&RequestHeader) -> Writer,
+        slots: Vec<Bytes>,
+    ) -> Result<Encoded, ClientError> {
         let correlation = self.next_correlation.fetch_add(1, Ordering::Relaxed) & i32::MAX;
-        let header = RequestHeader { key: R::API.number(), version, correlation_id: correlation, client_id: Some(self.client_id.clone()) };
-        let written = encode_request(&header, request);
+        let written =
+            encode(&RequestHeader { key: api.number(), version, correlation_id: correlation, client_id: Some(self.client_id.clone()) });
         if written.has_long_text {
             // A broker would close the connection, which looks like one that is away.
             return Err(ClientError::Usage("a name or value exceeds the protocol's limit of 32767 bytes"));
         }
-        Ok(Encoded { api: R::API, correlation, parts: frame_parts(written, slots) })
+        Ok(Encoded { api, correlation, parts: frame_parts(written, slots) })
     }
 
     /// See [`Session::turn`]. Whether a login has failed for good is seen by the next connection.
@@ -422,8 +436,8 @@ impl Connection {
 
     /// The answer to a request, within `request.timeout.ms`: counted anew whenever something comes from the broker, for one that sends is
     /// slow and not silent. A connection that is late is closed: its answers could never be trusted to come.
-    pub async fn answer<R: ApiRequest>(&self, pending: Pending<R>) -> Result<R::Response, ClientError> {
-        self.answer_within(pending, self.request_timeout).await
+    pub fn answer<R: ApiRequest>(&self, pending: Pending<R>) -> impl Future<Output = Result<R::Response, ClientError>> {
+        self.answer_within(pending, self.request_timeout)
     }
 
     /// As [`Connection::call`], with a limit of its own: for requests that brokers hold back.

@@ -2,7 +2,6 @@
 //! [`Admin`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::future::Future;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
@@ -28,6 +27,7 @@ mod metadata;
 pub mod peer;
 mod producer;
 mod properties;
+mod retry;
 pub(crate) mod security;
 mod silence;
 mod together;
@@ -155,8 +155,6 @@ struct SlotState {
 
 /// The same for calls on which little depends: a person would rather hear of it.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(3);
-/// The first wait for a transaction that is being ended.
-const TRANSACTION_BACKOFF: Duration = Duration::from_millis(10);
 
 /// How long one server is waited for before the next one is tried beside it.
 const ALONE_MAX: Duration = Duration::from_millis(250);
@@ -493,39 +491,6 @@ impl Client {
                 ClientError::Connect { address: format!("broker {id}"), source }
             }),
         }
-    }
-
-    /// Tries until it works, the failure is final, or `default.api.timeout.ms` is over.
-    pub(crate) async fn retry<T, F, Fut>(&self, what: &str, mut once: F) -> Result<T, ClientError>
-    where
-        F: FnMut() -> Fut,
-        Fut: Future<Output = Result<T, ClientError>>,
-    {
-        let config = &self.shared.config;
-        let started = Instant::now();
-        let mut last = None;
-        let late = || ClientError::Timeout { what: what.to_owned(), after: config.api_timeout, setting: "default.api.timeout.ms" };
-        for attempt in 0.. {
-            let left = config.api_timeout.saturating_sub(started.elapsed());
-            // What went wrong before says more than that there was no time for another try.
-            let Some(done) = together::in_time(left, config.api_timeout, once()).await else { return Err(last.unwrap_or_else(late)) };
-            let error = match done {
-                Ok(value) => return Ok(value),
-                Err(error) if !error.is_retriable() => return Err(error),
-                Err(error) => error,
-            };
-            let limit = if error.is_connecting() { self.unreachable_max.min(config.api_timeout) } else { config.api_timeout };
-            // The transaction before this one is ended within milliseconds.
-            let first = if error.code() == Some(ErrorCode::ConcurrentTransactions) { TRANSACTION_BACKOFF } else { config.retry_backoff };
-            let wait = backoff(first, config.retry_backoff_max, attempt);
-            if limit <= started.elapsed() + wait {
-                return Err(error);
-            }
-            last = Some(error);
-            self.ask_others();
-            tokio::time::sleep(wait).await;
-        }
-        Err(late())
     }
 }
 

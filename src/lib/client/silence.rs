@@ -18,6 +18,18 @@ struct Awaited<'c> {
     since: Instant,
 }
 
+impl Awaited<'_> {
+    fn finish(&mut self, error: Option<&ClientError>) {
+        let Some(target) = self.target.take() else { return };
+        match error {
+            None => _ = lock(&self.client.shared.silent).remove(&target),
+            Some(ClientError::Timeout { .. }) => self.client.note_silence(target),
+            Some(ClientError::Connect { source, .. }) if source.kind() == std::io::ErrorKind::TimedOut => self.client.note_silence(target),
+            Some(_) => (),
+        }
+    }
+}
+
 impl Drop for Awaited<'_> {
     fn drop(&mut self) {
         if let Some(target) = self.target.take().filter(|_| GIVEN_UP_MIN <= self.since.elapsed()) {
@@ -44,15 +56,9 @@ impl Client {
 
     /// What comes of a request to `target`, which has fallen silent if that times out, or is dropped after a long wait.
     pub(super) async fn awaited<T>(&self, target: Target, request: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {
-        let mut awaited = Awaited { client: self, target: Some(target.clone()), since: Instant::now() };
+        let mut awaited = Awaited { client: self, target: Some(target), since: Instant::now() };
         let outcome = request.await;
-        awaited.target = None;
-        match &outcome {
-            Ok(_) => _ = lock(&self.shared.silent).remove(&target),
-            Err(ClientError::Timeout { .. }) => self.note_silence(target),
-            Err(ClientError::Connect { source, .. }) if source.kind() == std::io::ErrorKind::TimedOut => self.note_silence(target),
-            Err(_) => (),
-        }
+        awaited.finish(outcome.as_ref().err());
         outcome
     }
 

@@ -2,7 +2,9 @@
 //! a cluster that is far away.
 
 use std::cell::Cell;
+use std::future::poll_fn;
 use std::pin::pin;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
@@ -33,13 +35,21 @@ pub(super) fn answered() {
 
 /// The outcome of one try, unless it takes longer than `left`. One of many may stand in line at a broker that is slow, or holds us to a quota:
 /// it goes on until none of them has had an answer for `patience`.
-pub(super) async fn in_time<T>(mut left: Duration, patience: Duration, once: impl Future<Output = T>) -> Option<T> {
-    let mut once = pin!(once);
-    loop {
-        if let Ok(done) = tokio::time::timeout(left, &mut once).await {
-            return Some(done);
-        }
-        left = patience.checked_sub(ANSWERED.try_with(|at| at.get().elapsed()).ok()?)?;
+pub(super) async fn in_time<T>(left: Duration, patience: Duration, once: impl Future<Output = T>) -> Option<T> {
+    let (mut once, mut expiry) = (pin!(once), pin!(expiry(left, patience)));
+    poll_fn(|context| match once.as_mut().poll(context) {
+        Poll::Ready(output) => Poll::Ready(Some(output)),
+        Poll::Pending => expiry.as_mut().poll(context).map(|()| None),
+    })
+    .await
+}
+
+/// Completes after `first`, or later while concurrent requests have received a response within `idle_timeout`.
+async fn expiry(first: Duration, idle_timeout: Duration) {
+    let mut next = Some(first);
+    while let Some(wait) = next {
+        tokio::time::sleep(wait).await;
+        next = ANSWERED.try_with(|at| idle_timeout.checked_sub(at.get().elapsed())).ok().flatten();
     }
 }
 

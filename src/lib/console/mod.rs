@@ -18,6 +18,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -90,7 +91,7 @@ impl ConsoleServer {
 
     /// Serves requests until `stop` completes.
     pub async fn serve(self, stop: BoxFuture<'_, ()>) {
-        let sampler = tokio::spawn(history::sample_while_viewed(Arc::clone(&self.console)));
+        let sampler = tokio::spawn(history::sample_while_viewed(Arc::clone(&self.console)).boxed());
         crate::http::serve(self.listener, pages::router(self.console), stop).await;
         sampler.abort();
     }

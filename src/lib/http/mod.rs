@@ -9,6 +9,7 @@ use axum::Router;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse as _;
+use futures_util::FutureExt as _;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -65,7 +66,7 @@ async fn serve_within(limits: Limits, listener: TcpListener, router: Router, sto
             accepted = listener.accept(), if connections.len() < limits.connections_max => accepted,
         };
         match accepted {
-            Ok((stream, _)) => drop(connections.spawn(serve_connection(limits, stream, router.clone(), close.subscribe()))),
+            Ok((stream, _)) => drop(connections.spawn(serve_connection(limits, stream, router.clone(), close.subscribe()).boxed())),
             Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
         }
     }
@@ -109,7 +110,7 @@ mod tests {
     async fn echo_server(limits: Limits, stop: impl Future<Output = ()> + Send + 'static) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        tokio::spawn(serve_within(limits, listener, Router::new().fallback(async |body: String| body), stop));
+        tokio::spawn(serve_within(limits, listener, Router::new().fallback(async |body: String| body), stop).boxed());
         address
     }
 

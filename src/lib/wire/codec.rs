@@ -301,7 +301,7 @@ by_length!([T: Wire] Vec<T>, fn first_error_code(&self) -> Option<i16> { self.it
 impl<T: Wire> Nullable for Vec<T> {
     fn put_nullable(value: Option<&Self>, v: Version, out: &mut Writer) {
         out.put_length(v, false, value.map(Vec::len));
-        for item in value.into_iter().flatten() {
+        for item in value.map_or(&[][..], Vec::as_slice) {
             item.put(v, out);
         }
     }
@@ -407,6 +407,7 @@ macro_rules! message {
             fn first_error_code(&self) -> Option<i16> {
                 None$(.or(message!(@error self, $field, [$($null)?])))*
             }
+            #[inline]
             #[allow(unused_mut, unused_assignments)]
             fn throttle_time_ms(&mut self) -> Option<&mut i32> {
                 let mut place = None;
@@ -427,7 +428,9 @@ macro_rules! message {
             }
         }
 
+        // Few messages are nullable, and an inline function is compiled only if it is called.
         impl $crate::wire::codec::Nullable for $name {
+            #[inline]
             fn put_nullable(value: Option<&Self>, v: $crate::wire::codec::Version, out: &mut $crate::wire::codec::Writer) {
                 match value {
                     None => out.put(&[0xff]),
@@ -437,6 +440,7 @@ macro_rules! message {
                     }
                 }
             }
+            #[inline]
             fn get_nullable(v: $crate::wire::codec::Version, input: &mut $crate::wire::codec::Reader)
                 -> Result<Option<Self>, $crate::wire::codec::DecodeError> {
                 match <i8 as $crate::wire::codec::Wire>::get(v, input)? {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::rustls::ServerConnection;
@@ -31,14 +32,18 @@ pub async fn listen(listener: TcpListener, node: Arc<Node>) {
         };
         let (slot, node) = (pending.enter(from.ip()), node.clone());
         let supervisor = node.tasks.supervisor().clone();
-        serving.spawn(supervisor.connection(Box::pin(async move {
-            let Some((tls, caller, back)) = slot.during(Box::pin(handshake(&node, &mut stream))).await else { return };
-            let serving = connection::serve_inside(Arc::clone(&node), Arc::new(stream), tls, caller);
-            match back {
-                Some(by) => node.peers.while_called(by, serving).await,
-                None => serving.await,
-            }
-        })));
+        serving.spawn(
+            supervisor
+                .connection(Box::pin(async move {
+                    let Some((tls, caller, back)) = slot.during(Box::pin(handshake(&node, &mut stream))).await else { return };
+                    let serving = connection::serve_inside(Arc::clone(&node), Arc::new(stream), tls, caller);
+                    match back {
+                        Some(by) => node.peers.while_called(by, serving).await,
+                        None => serving.await,
+                    }
+                }))
+                .boxed(),
+        );
     }
 }
 

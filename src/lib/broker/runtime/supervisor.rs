@@ -83,13 +83,20 @@ impl Supervisor {
     /// Starts critical work on a blocking thread.
     pub fn spawn_blocking<T: Send + 'static>(&self, name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> Job<T> {
         let supervisor = self.clone();
-        Job(tokio::task::spawn_blocking(move || supervisor.run(name, work)))
+        Job::blocking(Box::new(move || supervisor.run(name, work)))
     }
 }
 
 /// Work that runs whether or not it is awaited. Resolves to `None` if it panicked, which has been reported by then, or if the runtime
 /// is shutting down.
 pub struct Job<T>(JoinHandle<Option<T>>);
+
+impl<T: Send + 'static> Job<T> {
+    /// Takes a trait object, because tokio's task code is compiled again for each closure type.
+    fn blocking(work: Box<dyn FnOnce() -> Option<T> + Send>) -> Job<T> {
+        Job(tokio::task::spawn_blocking(work))
+    }
+}
 
 impl<T> Future for Job<T> {
     type Output = Option<T>;
@@ -106,7 +113,7 @@ pub fn spawn_isolated(name: &'static str, task: impl Future<Output = ()> + Send 
 
 /// Starts isolated work on a blocking thread.
 pub fn spawn_blocking_isolated<T: Send + 'static>(name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> Job<T> {
-    Job(tokio::task::spawn_blocking(move || catch_unwind(AssertUnwindSafe(work)).map_err(|panic| log_panic(name, &panic)).ok()))
+    Job::blocking(Box::new(move || catch_unwind(AssertUnwindSafe(work)).map_err(|panic| log_panic(name, &panic)).ok()))
 }
 
 /// Returns the output of a child task, or `None` if it was cancelled. If the child panicked, the panic continues in the caller.

@@ -18,6 +18,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use tokio::task::AbortHandle;
 
 pub use fetched::{BatchFacts, ConsumerRecord, Fetched, FetchedBatch, Marks};
@@ -167,7 +168,7 @@ impl Consumer {
     /// runtime.
     pub fn new(client: &Client) -> Consumer {
         let board = Arc::new(Board::new(client.config().consumer.clone()));
-        let reader = tokio::spawn(Reader::new(client.clone(), Arc::clone(&board)).run()).abort_handle();
+        let reader = tokio::spawn(Reader::new(client.clone(), Arc::clone(&board)).run().boxed()).abort_handle();
         Consumer { client: client.clone(), board, reader, group: None }
     }
 
@@ -311,8 +312,8 @@ impl Consumer {
         }
         let (client, board) = (self.client.clone(), Arc::clone(&self.board));
         let task = match self.board.config.group_protocol {
-            GroupProtocol::Classic => tokio::spawn(Group::new(client, board, group, wanted).run()),
-            GroupProtocol::Consumer => tokio::spawn(Member::new(client, board, group, wanted).run()),
+            GroupProtocol::Classic => tokio::spawn(Group::new(client, board, group, wanted).run().boxed()),
+            GroupProtocol::Consumer => tokio::spawn(Member::new(client, board, group, wanted).run().boxed()),
         };
         self.group = Some(task.abort_handle());
         Ok(())

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use futures_util::FutureExt as _;
 use tokio::task::JoinSet;
 
 use super::epochs::Epochs;
@@ -153,7 +154,7 @@ impl Reader {
         for (misses, sought) in sought {
             let patience = exponential(SEEK_FIRST_MAX, self.client.config().request_timeout, misses);
             let (client, board) = (self.client.clone(), Arc::clone(&self.board));
-            self.tasks.spawn(async move { Done::Found(find(&client, &board, patience, sought).await) });
+            self.tasks.spawn(async move { Done::Found(find(&client, &board, patience, sought).await) }.boxed());
         }
     }
 
@@ -184,15 +185,18 @@ impl Reader {
                 request.max_wait_ms = 0;
             }
             let client = self.client.clone();
-            self.tasks.spawn(async move {
-                let answer = async {
-                    let connection = client.connection(Target::Broker(broker), Lane::Fetch).await?;
-                    let pending = connection.submit(cap, &request, Vec::new()).await?;
-                    // The broker may say nothing for as long as it was told to wait.
-                    connection.answer_within(pending, client.config().request_timeout + client.config().consumer.fetch_wait_max).await
-                };
-                Done::Fetched { broker, answer: answer.await, wanted: partitions }
-            });
+            self.tasks.spawn(
+                async move {
+                    let answer = async {
+                        let connection = client.connection(Target::Broker(broker), Lane::Fetch).await?;
+                        let pending = connection.submit(cap, &request, Vec::new()).await?;
+                        // The broker may say nothing for as long as it was told to wait.
+                        connection.answer_within(pending, client.config().request_timeout + client.config().consumer.fetch_wait_max).await
+                    };
+                    Done::Fetched { broker, answer: answer.await, wanted: partitions }
+                }
+                .boxed(),
+            );
         }
         wake_at
     }
@@ -306,12 +310,15 @@ impl Reader {
         names.dedup();
         let client = self.client.clone();
         let wait = client.config().retry_delay();
-        self.tasks.spawn(async move {
-            let answer = client.metadata_once(crate::client::Topics::Named(&names), false).await;
-            // A failure shows again with the next look; what counts is that it is not asked in a tight loop.
-            tokio::time::sleep(wait).await;
-            Done::Refreshed(answer.map(|_| ()))
-        });
+        self.tasks.spawn(
+            async move {
+                let answer = client.metadata_once(crate::client::Topics::Named(&names), false).await;
+                // A failure shows again with the next look; what counts is that it is not asked in a tight loop.
+                tokio::time::sleep(wait).await;
+                Done::Refreshed(answer.map(|_| ()))
+            }
+            .boxed(),
+        );
     }
 
     fn on_done(&mut self, done: Done) {

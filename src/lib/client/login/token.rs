@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use futures_util::FutureExt as _;
 use serde_json::Value;
 use tokio::sync::watch;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -80,11 +81,14 @@ impl Tokens {
         let kept = self.0.borrow().usable(now).cloned();
         if self.0.send_if_modified(|kept| kept.begins_to_ask(now)) {
             let (tokens, config, url) = (Arc::clone(self), config.clone(), url.to_owned());
-            tokio::spawn(async move {
-                let from = url.clone();
-                let answer = aside("token", move || ask(&config, &url)).await.unwrap_or_else(|error| Err(no_token(&from, error)));
-                tokens.0.send_modify(|kept| kept.hear(Instant::now(), answer));
-            });
+            tokio::spawn(
+                async move {
+                    let from = url.clone();
+                    let answer = aside("token", move || ask(&config, &url)).await.unwrap_or_else(|error| Err(no_token(&from, error)));
+                    tokens.0.send_modify(|kept| kept.hear(Instant::now(), answer));
+                }
+                .boxed(),
+            );
         }
         if let Some(text) = kept {
             return Ok(Token { text, was_kept: true });

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use futures_util::FutureExt as _;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf};
 use tokio::net::TcpStream;
@@ -133,8 +134,8 @@ impl PeerConnection {
         let (sender, ended) = watch::channel(false);
         let shared = Arc::new(Shared { waiting: Mutex::new(Some(HashMap::new())), ended: sender });
         let (outgoing, inbox) = mpsc::channel(limits::PEER_MESSAGES_QUEUED_MAX);
-        let writer = tokio::spawn(write_all(writing, inbox, gate.clone(), shared.clone())).abort_handle();
-        let reader = tokio::spawn(read_all(reading, gate, shared.clone())).abort_handle();
+        let writer = tokio::spawn(write_all(writing, inbox, gate.clone(), shared.clone()).boxed()).abort_handle();
+        let reader = tokio::spawn(read_all(reading, gate, shared.clone()).boxed()).abort_handle();
         PeerConnection { peer, next_correlation: AtomicI32::new(0), outgoing, shared, ended, tasks: [writer, reader] }
     }
 

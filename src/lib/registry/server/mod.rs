@@ -16,6 +16,7 @@ mod writer;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -94,7 +95,7 @@ impl RegistryServer {
                 }
             };
             let (store, mut reader) = (Arc::new(store), JoinSet::new());
-            reader.spawn(Arc::clone(&store).follow());
+            reader.spawn(Arc::clone(&store).follow().boxed());
             store.reach(end).await.map_err(|error| RegistryStartError::Topic(error.message))?;
             let authenticator = config.requires_auth.then(|| Authenticator::new(&config.users, store.client.config().clone()));
             Ok(RegistryServer { store, authenticator, reader })

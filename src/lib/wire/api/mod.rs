@@ -151,6 +151,7 @@ macro_rules! apis {
             }
 
             /// Decodes a request body and encodes it again, without any trailing bytes.
+            #[inline] // compiled only in the tests that call it
             pub fn reencode_request(self, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
                 match self {
                     $(Api::$name => reencode::<$module::$request>(self, version, body),)*
@@ -160,6 +161,7 @@ macro_rules! apis {
             }
 
             /// Decodes a response body and encodes it again.
+            #[inline] // compiled only in the tests that call it
             pub fn reencode_response(self, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
                 match self {
                     $(Api::$name => reencode::<$module::$response>(self, version, body),)*
@@ -390,11 +392,13 @@ impl Api {
 }
 
 /// [`Api::reencode_request`] for an [`ApiKey`].
+#[inline] // compiled only in the tests that call it
 pub fn reencode_request(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
     api.api().reencode_request(version, body)
 }
 
 /// [`Api::reencode_response`] for an [`ApiKey`].
+#[inline] // compiled only in the tests that call it
 pub fn reencode_response(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
     api.api().reencode_response(version, body)
 }

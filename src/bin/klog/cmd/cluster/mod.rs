@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::TcpStream;
 use std::path::PathBuf;
+use std::pin::{Pin, pin};
 
 use anyhow::Context;
 use clap::ArgMatches;
@@ -32,8 +33,20 @@ use crate::process::signals;
 use crate::session::{client_file, usual_brokers};
 
 /// What the launcher works in.
-pub fn runtime() -> anyhow::Result<Runtime> {
-    signals::runtime(&mut Builder::new_current_thread())
+pub fn runtime() -> anyhow::Result<CommandRuntime> {
+    signals::runtime(&mut Builder::new_current_thread()).map(CommandRuntime)
+}
+
+/// A runtime whose scheduler loop is compiled once, instead of once for each future type.
+pub struct CommandRuntime(Runtime);
+
+impl CommandRuntime {
+    /// Runs `future` to completion.
+    pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+        let mut output = None;
+        self.0.block_on::<Pin<&mut dyn Future<Output = ()>>>(pin!(async { output = Some(future.await) }));
+        output.expect("the future has completed")
+    }
 }
 
 /// This very binary, which nodes are started with.

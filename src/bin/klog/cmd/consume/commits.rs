@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use klog::client::{ClientError, CommittedEach, CommittedOffset, Consumer, ConsumerConfig, ErrorCode};
 use klog::types::{Offset, TopicPartition};
 use tokio::sync::oneshot;
@@ -89,7 +90,7 @@ impl Commits {
         let news = self.news(consumer, positions);
         if !news.is_empty() {
             let ((tell, answer), commit) = (oneshot::channel(), consumer.commit_each(&offsets(consumer, &news)));
-            let task = tokio::spawn(async move { drop(tell.send(commit.await)) }).abort_handle();
+            let task = tokio::spawn(async move { drop(tell.send(commit.await)) }.boxed()).abort_handle();
             self.asked = Some(Asked { said: news, task, answer });
         }
         Ok(())

@@ -20,6 +20,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
+use futures_util::FutureExt as _;
 use klog::client::{ClientError, Consumer, ErrorCode, Event, Fetched, GroupProtocol, OffsetReset, Topics, try_together};
 use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
 use klog::toolkit::format::time::now_ms;
@@ -378,7 +379,7 @@ impl Reading<'_> {
                 let is_classic = self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic;
                 self.lose(&partitions, plan, is_classic || partitions.len() == self.consumer.assignment().len());
                 if !plan.has_end() {
-                    tokio::spawn(member::tell_deleted(self.consumer.client().clone(), partitions, self.talk));
+                    tokio::spawn(member::tell_deleted(self.consumer.client().clone(), partitions, self.talk).boxed());
                 }
             }
             Event::Lost(partitions) => {

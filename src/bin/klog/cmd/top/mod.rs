@@ -11,6 +11,7 @@ use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
+use futures_util::FutureExt as _;
 use klog::client::Client;
 use klog::cluster::{self, Cluster, Home};
 use nix::sys::signal::Signal;
@@ -125,15 +126,18 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
     std::thread::Builder::new().spawn(move || while event::read().is_ok_and(|event| events_in.blocking_send(event).is_ok()) {})?;
     let (looks_in, mut looks) = mpsc::channel(1);
     let mut tasks = JoinSet::new();
-    tasks.spawn(async move {
-        loop {
-            let began = Instant::now();
-            if looks_in.send(looker.look().await).await.is_err() {
-                return None;
+    tasks.spawn(
+        async move {
+            loop {
+                let began = Instant::now();
+                if looks_in.send(looker.look().await).await.is_err() {
+                    return None;
+                }
+                tokio::time::sleep(interval.saturating_sub(began.elapsed())).await;
             }
-            tokio::time::sleep(interval.saturating_sub(began.elapsed())).await;
         }
-    });
+        .boxed(),
+    );
     let mut before = None::<Look>;
     let mut picture = Picture::default();
     loop {
@@ -162,7 +166,7 @@ async fn watch(mut looker: Looker, interval: Duration, talk: Talk) -> anyhow::Re
                         (Some(home), Some(id)) => {
                             hand.message = deed.doing(id);
                             let home = home.clone();
-                            tasks.spawn(async move { Some(keys::act(home, deed, id).await) });
+                            tasks.spawn(async move { Some(keys::act(home, deed, id).await) }.boxed());
                         }
                         (Some(_), None) => hand.message = "no node selected: press ↑, ↓ or a node number".to_owned(),
                         (None, _) => hand.message = "node actions require a local cluster".to_owned(),

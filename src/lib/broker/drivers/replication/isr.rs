@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -32,7 +33,7 @@ impl Replicator {
         loop {
             tokio::select! {
                 // While there is no controller an answer takes long; other partitions' proposals do not wait for that.
-                made = proposals.take() => drop(asking.spawn(Arc::clone(&self).propose(made))),
+                made = proposals.take() => drop(asking.spawn(Arc::clone(&self).propose(made).boxed())),
                 Some(told) = asking.join_next() => {
                     if !matches!(joined(told), Some(Told::All)) {
                         look_at = look_at.min(Instant::now() + LOOK_EVERY_MIN);

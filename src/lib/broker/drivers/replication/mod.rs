@@ -10,6 +10,7 @@ mod session;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use tokio::task::JoinSet;
 
 use crate::broker::runtime::supervisor::joined;
@@ -36,13 +37,13 @@ impl Replicator {
     /// Replicates until dropped.
     pub async fn run(self: Arc<Self>) {
         let mut tasks = JoinSet::new();
-        tasks.spawn(Arc::clone(&self).maintain_isrs());
-        tasks.spawn(Arc::clone(&self).repair_replicas());
-        tasks.spawn(Arc::clone(&self).scrub_replicas());
+        tasks.spawn(Arc::clone(&self).maintain_isrs().boxed());
+        tasks.spawn(Arc::clone(&self).repair_replicas().boxed());
+        tasks.spawn(Arc::clone(&self).scrub_replicas().boxed());
         let (leaders, mut known) = (&self.partitions.replication().leaders, BTreeSet::new());
         loop {
             for (leader, inbox) in leaders.all().into_iter().filter(|(leader, _)| known.insert(*leader)) {
-                tasks.spawn(Fetcher::new(Arc::clone(&self), leader, inbox).run());
+                tasks.spawn(Fetcher::new(Arc::clone(&self), leader, inbox).run().boxed());
             }
             tokio::select! {
                 () = leaders.more.notified() => (),

@@ -11,6 +11,7 @@ mod tests;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
@@ -122,9 +123,9 @@ impl ShareConsumer {
 
     fn spawn(shared: Arc<Shared>, member: Member) -> ShareConsumer {
         let mut tasks = JoinSet::new();
-        tasks.spawn(member.run());
-        tasks.spawn(driver::track_leaders(Arc::clone(&shared)));
-        tasks.spawn(driver::run(Arc::clone(&shared)));
+        tasks.spawn(member.run().boxed());
+        tasks.spawn(driver::track_leaders(Arc::clone(&shared)).boxed());
+        tasks.spawn(driver::run(Arc::clone(&shared)).boxed());
         ShareConsumer { shared, tasks }
     }
 
