@@ -223,8 +223,11 @@ fn a_producer_that_is_timed_out_at_its_last_epoch_goes_on_after_a_kill() {
     assert_eq!((ErrorCode::from(answer.error_code), answer.producer_epoch), (ErrorCode::None, 0));
     assert_ne!(answer.producer_id, first.id);
     let next = Producer { id: answer.producer_id, epoch: answer.producer_epoch };
+    // If the kill came before the abort was logged as complete, the coordinator has written the marker again.
+    let markers = stable_end(&mut conn);
+    assert!(matches!(markers, 1 | 2), "{markers} abort markers");
     assert_eq!((produce(&mut conn, 12, &next, 0), end(&mut conn, &next, true)), (ErrorCode::None, ErrorCode::None));
-    until("the record counts", LONG, || (stable_end(&mut conn) == 3).then_some(()));
+    until("the record counts", LONG, || (stable_end(&mut conn) == markers + 2).then_some(()));
 }
 
 #[test]
