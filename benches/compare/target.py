@@ -52,7 +52,8 @@ class Target:
         with closing(Client(leader(self.server.bootstrap, name), name)) as client:
             retry(lambda: client.stable_offsets(partitions))
             yield client
-        self.klog("topic", "delete", name, "--yes")
+        # An overloaded Kafka cluster can report the topic as already deleted.
+        self.klog("topic", "delete", name, "--yes", "--if-exists")
         meter.wait_until(lambda: not self.directories(name), f"the deletion of {name}")
 
     @contextmanager
