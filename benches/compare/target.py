@@ -5,7 +5,7 @@ import os
 import subprocess
 import uuid
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -52,8 +52,9 @@ class Target:
         with closing(Client(leader(self.server.bootstrap, name), name)) as client:
             retry(lambda: client.stable_offsets(partitions))
             yield client
-        # An overloaded Kafka cluster can report the topic as already deleted.
-        self.klog("topic", "delete", name, "--yes", "--if-exists")
+        # An overloaded Kafka cluster can report the topic as already deleted. The wait below checks the outcome.
+        with suppress(subprocess.CalledProcessError):
+            self.klog("topic", "delete", name, "--yes")
         meter.wait_until(lambda: not self.directories(name), f"the deletion of {name}")
 
     @contextmanager
