@@ -10,6 +10,7 @@ use klog::wire::api::k09_offset_fetch::{self as k09, OffsetFetchRequest, OffsetF
 use klog::wire::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse};
 use klog::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use klog::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klog::wire::api::k20_delete_topics::{self as k20, DeleteTopicsRequest, DeleteTopicsResponse};
 use klog::wire::api::k29_describe_acls::{self as k29, DescribeAclsRequest, DescribeAclsResponse};
 use klog::wire::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse};
 use klog::wire::api::k31_delete_acls::{self as k31, DeleteAclsRequest, DeleteAclsResponse};
@@ -90,6 +91,20 @@ fn no_topic_is_pruned_where_a_move_was_refused() {
     watched.answers::<AlterPartitionReassignmentsRequest>(AlterPartitionReassignmentsResponse::default());
     let output = klog(&watched.node, &["topic", "apply", "-f", "-", "--prune", "-y"], b"topics:\n  t: { replicas: 1 }\n");
     assert!(String::from_utf8_lossy(&output.stderr).contains("topic 'old' was not deleted"), "{output:?}");
+}
+
+#[test]
+fn if_exists_and_prune_accept_a_concurrent_deletion() {
+    for (error, code) in [(ErrorCode::UnknownTopicId, 0), (ErrorCode::UnknownTopicOrPartition, 0), (ErrorCode::TopicDeletionDisabled, 1)] {
+        let watched = Watched::start();
+        ok(&watched.node, &["topic", "create", "t", "old"], b"");
+        let topic = k20::ResponseTopic { name: Some("old".into()), error_code: error.code(), ..Default::default() };
+        watched.answers::<DeleteTopicsRequest>(DeleteTopicsResponse { responses: vec![topic], ..Default::default() });
+        ends(&watched.node, "topic delete old -y", 1, "old");
+        ends(&watched.node, "topic delete old -y --if-exists", code, if code == 0 { "old\tnot there" } else { "old" });
+        let output = klog(&watched.node, &["topic", "apply", "-f", "-", "--prune", "-y"], b"topics:\n  t: {}\n");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+    }
 }
 
 #[test]

@@ -46,6 +46,16 @@ fn topics_become_what_a_file_says() {
 }
 
 #[test]
+fn prune_keeps_the_schemas_topic_and_its_configs() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "_schemas", "_other", "--config", "cleanup.policy=compact"], b"");
+    ok(&node, &["topic", "create", "a"], b"");
+    let output = klog(&node, &["topic", "apply", "-f", "-", "--prune", "-y", "--no-headers"], b"topics:\n  a: {}\n");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "_other\tdelete\t-\t-\tdone\n");
+    ok(&node, &["topic", "describe", "_schemas"], b"");
+}
+
+#[test]
 fn a_setting_that_is_pruned_may_have_kept_records() {
     let place = Place::new();
     place.cluster("up -d -n 1 --port auto --set log.retention.hours=2").good();

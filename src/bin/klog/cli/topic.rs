@@ -201,7 +201,10 @@ const APPLY: Verb = Verb {
     examples: &[("klog topic apply -f topics.yaml --dry-run", "Show the plan and have the brokers validate it")],
     flags: &[
         one("file", "FILE", "YAML file (- for stdin)").short('f').live(Live::Files).required(),
-        switch("prune", "Delete topics and configs that are not in the file\nNo topic is deleted if another change failed."),
+        switch(
+            "prune",
+            "Delete topics and configs that are not in the file\nInternal topics and _schemas are kept. No topic is deleted if another change failed.",
+        ),
         YES,
         DRY,
     ],

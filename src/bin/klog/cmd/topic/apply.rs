@@ -15,13 +15,16 @@ use klog::toolkit::topic_config::{may_retain_less, policy_of, retains_less, valu
 use klog::types::{TopicName, TopicNameError};
 use serde_json::{Value, json};
 
-use super::replicas;
+use super::{delete, replicas};
 use crate::cmd::settings::tell_remarks_of;
 use crate::exit::Failure;
 use crate::flags::text;
 use crate::output::Talk;
 use crate::output::report::{Report, count_of, list_of};
 use crate::session::Session;
+
+/// A schema registry creates this topic itself, so files rarely declare it. Without it, records that use a schema cannot be decoded.
+const SCHEMAS_TOPIC: &str = "_schemas";
 
 /// Which topics there shall be. What is not said of one is the cluster's to choose, and left as it is.
 type Declared = BTreeMap<TopicName, Topic>;
@@ -182,7 +185,8 @@ fn plan(declared: &Declared, cluster: &Cluster, configs: &BTreeMap<String, Vec<C
         }
     }
     if prune {
-        let extra = cluster.topics.values().filter(|topic| !topic.internal && !declared.contains_key(&topic.name));
+        let is_prunable = |topic: &TopicInfo| !topic.internal && topic.name.as_str() != SCHEMAS_TOPIC;
+        let extra = cluster.topics.values().filter(|topic| is_prunable(topic) && !declared.contains_key(&topic.name));
         steps.extend(extra.map(|topic| Step::Delete { topic: topic.name.clone() }));
     }
     steps
@@ -327,7 +331,7 @@ fn perform(session: &Session, steps: &[Step], dry: bool, report: &mut Report) ->
         }
         Step::Delete { topic } if !dry => {
             for (_, outcome) in session.wait(admin.delete_topics(std::slice::from_ref(topic)))? {
-                outcome?;
+                outcome.or_else(|error| if delete::is_already_deleted(&error) { Ok(()) } else { Err(error) })?;
             }
         }
         Step::Replicas { .. } | Step::Delete { .. } => {}

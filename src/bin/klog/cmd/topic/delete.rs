@@ -1,7 +1,9 @@
 //! `klog topic delete`.
 
 use clap::ArgMatches;
+use klog::client::ClientError;
 use klog::types::TopicName;
+use klog::wire::error::ErrorCode;
 use serde_json::json;
 
 use super::find;
@@ -15,6 +17,7 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
     let (found, missing) = find(&session, matches, false)?;
     let names: Vec<TopicName> = found.iter().map(|topic| topic.name.clone()).collect();
     let mut report = Report::new(talk, "topics", &["topic", "result"]);
+    let if_exists = matches.get_flag("if-exists");
     let is_internal = names.iter().any(TopicName::is_internal);
     if talk.dry {
         if is_internal {
@@ -31,19 +34,27 @@ pub fn run(matches: &ArgMatches, talk: Talk) -> anyhow::Result<()> {
         for (name, outcome) in session.wait(session.client.admin().delete_topics(&names))? {
             match outcome {
                 Ok(()) => report.add(vec![name.to_string(), "deleted".into()], json!({ "name": name.as_str(), "deleted": true })),
+                Err(error) if if_exists && is_already_deleted(&error) => add_missing(&mut report, name.as_str()),
                 Err(error) => report.fail(json!({ "name": name.as_str() }), error),
             }
         }
     }
     for missing in missing {
         match missing.failure.code == "unknown_topic" {
-            true if matches.get_flag("if-exists") => {
-                report.add(vec![missing.name.clone(), "not there".into()], json!({ "name": missing.name, "deleted": false }))
-            }
+            true if if_exists => add_missing(&mut report, &missing.name),
             // Who wants it gone does not want to make it.
             true => report.fail(json!({ "name": missing.name }), missing.failure.hint("list topics with 'klog topic list'")),
             false => report.fail(json!({ "name": missing.name }), missing.failure),
         }
     }
     report.finish()
+}
+
+/// Whether a DeleteTopics error means that another client deleted the topic after this command found it.
+pub(super) fn is_already_deleted(error: &ClientError) -> bool {
+    error.code() == Some(ErrorCode::UnknownTopicOrPartition)
+}
+
+fn add_missing(report: &mut Report, name: &str) {
+    report.add(vec![name.to_owned(), "not there".into()], json!({ "name": name, "deleted": false }));
 }
