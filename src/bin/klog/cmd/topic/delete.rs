@@ -1,9 +1,8 @@
 //! `klog topic delete`.
 
 use clap::ArgMatches;
-use klog::client::ClientError;
+use klog::client::{ClientError, ErrorCode};
 use klog::types::TopicName;
-use klog::wire::error::ErrorCode;
 use serde_json::json;
 
 use super::find;
