@@ -77,6 +77,11 @@ ROWS = {
     "transactions": Row("transaction commits", load_producers.transactions, BY_COMMITS),
     "compaction": Row("compaction", compaction, BY_BYTES, scaling_base=0.1, warm_up_factor=0.1),
     "replicated": Row(
-        "produce-1MB-all, 3 replicas", load_replay.replicated, [replace(THROUGHPUT, at_least="4"), CPU_PER_GB], nodes=3, scaling_base=0.1
+        "produce-1MB-all, 3 replicas",
+        load_replay.replicated,
+        [replace(THROUGHPUT, at_least="4"), CPU_PER_GB],
+        nodes=3,
+        scaling_base=0.1,
+        warm_up_factor=0.4,  # less than a segment, so that the warm-up does not wait for the disk
     ),
 }

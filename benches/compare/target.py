@@ -5,7 +5,7 @@ import os
 import subprocess
 import uuid
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -52,10 +52,9 @@ class Target:
         with closing(Client(leader(self.server.bootstrap, name), name)) as client:
             retry(lambda: client.stable_offsets(partitions))
             yield client
-        # An overloaded Kafka cluster can report the topic as already deleted. The wait below checks the outcome.
-        with suppress(subprocess.CalledProcessError):
-            self.klog("topic", "delete", name, "--yes")
-        meter.wait_until(lambda: not self.directories(name), f"the deletion of {name}")
+        # While its disk is busy, Kafka can respond late, or report the topic as already deleted.
+        self.klog("topic", "delete", name, "--yes", "--if-exists", "-X", "default.api.timeout.ms=300000")
+        meter.wait_until(lambda: not self.directories(name), f"the deletion of {name}", timeout_s=300)
 
     @contextmanager
     def prepared(self, written_bytes: float) -> Iterator[None]:
