@@ -274,6 +274,10 @@ impl Node {
     fn register_or_heartbeat(&mut self, cx: &mut NodeContext<'_>) {
         let stored_epoch = if self.unclean && cx.bug != Some(Bug::CleanShutdownClaimed) { None } else { self.stored_epoch };
         let Some(process) = &mut self.process else { return };
+        // Like `Lifecycle::join`, register again if a delayed registration has replaced this one before it was ever unfenced.
+        if let Some(broker) = process.image.broker(self.id) {
+            process.epoch.take_if(|epoch| broker.epoch > *epoch && broker.served_epoch < Some(*epoch));
+        }
         if cx.now < if process.epoch.is_some() { process.heartbeat_at } else { process.register_at } {
             return;
         }

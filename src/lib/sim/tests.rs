@@ -89,6 +89,12 @@ fn check_seeds(first: usize) {
     }
 }
 
+/// In this seed, a dead process's registration arrives after that of its successor.
+#[test]
+fn node_registers_again_after_a_delayed_registration() {
+    assert_eq!(run(9240, None).err().map(|failure| failure.message), None);
+}
+
 #[test]
 fn storage_faults_are_repaired() {
     let (mut failures, mut repairs_count) = (Vec::new(), 0);

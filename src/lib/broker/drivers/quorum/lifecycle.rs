@@ -89,7 +89,7 @@ impl Lifecycle {
             rack: self.metadata.config().rack.clone(),
             min_in_sync: Some(TopicConfig::read(&Layers { node: &none, cluster: &none, fixed: settings }, &none).min_insync_replicas),
         };
-        let incarnation = tokio::select! {
+        let mut incarnation = tokio::select! {
             incarnation = self.register(&registration) => incarnation,
             never = self.log_waiting() => match never {},
         };
@@ -101,26 +101,15 @@ impl Lifecycle {
         if !is_recovering && self.read_epoch().is_some_and(|stored| incarnation.epoch <= stored) {
             return Err(MetadataError::OldMetadata { path: self.partitions.dir().path().to_owned() }.into());
         }
-        let path = self.partitions.dir().path().join(BROKER_EPOCH);
-        // No sync is needed, because the epoch is not trusted after a power failure anyway.
-        let epoch = incarnation.epoch.get().to_string().into_bytes();
-        even_if_full(write_file, &path, &epoch).map_err(|error| StartError::Note { path, error })?;
-        self.quorum.set_registration(incarnation);
-        let mut empty_logs_report = None;
+        self.adopt(incarnation)?;
         let (reply, opened) = oneshot::channel();
+        let mut incomplete = IncompleteLogs::default();
         if self.quorum.applier.send(applier::ApplierCommand::Open(reply)).is_ok()
             && let Ok(opened) = opened.await
         {
-            let IncompleteLogs { short, bare } = opened?;
-            if !short.is_empty() {
-                self.register(&Registration { logs: LogCondition::Short(short), ..registration.clone() }).await;
-                // If this fails, the next start reports the same logs again.
-                self.partitions.checkpoint_offsets().await;
-            }
-            if !bare.is_empty() {
-                self.register(empty_logs_report.insert(Registration { logs: LogCondition::Bare(bare), ..registration })).await;
-            }
+            incomplete = opened?;
         }
+        let empty_logs_report = self.report_incomplete_logs(&registration, &incomplete).await;
         if is_recovering {
             self.controller.report(self.log_epochs()).await;
             recovery::finish(data).map_err(|error| StartError::Note { path: data.to_owned(), error })?;
@@ -137,11 +126,48 @@ impl Lifecycle {
                     }
                     return Ok(());
                 }
+                // The controller lets any process replace a fenced registration, so a delayed request of this node's previous process
+                // can replace this one. Nobody would ever send heartbeats for it.
+                Ok(HeartbeatReply::Stale) if self.is_replaced(incarnation) => {
+                    incarnation = self.register(&Registration { logs: self.log_state(), ..registration.clone() }).await;
+                    self.adopt(incarnation)?;
+                    self.report_incomplete_logs(&registration, &incomplete).await;
+                }
                 Ok(HeartbeatReply::Stale) => self.partitions.notices().log_once(&Notice::Unregistered),
                 Ok(HeartbeatReply::Known { .. }) | Err(_) => {}
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
+    }
+
+    /// Returns whether the metadata has a later registration of this broker.
+    fn is_replaced(&self, incarnation: BrokerRef) -> bool {
+        self.metadata.image().broker(incarnation.broker).is_some_and(|broker| broker.epoch > incarnation.epoch)
+    }
+
+    /// Stores the broker epoch of a new registration, and uses it for all further requests.
+    fn adopt(&self, incarnation: BrokerRef) -> Result<(), StartError> {
+        let path = self.partitions.dir().path().join(BROKER_EPOCH);
+        // No sync is needed, because the epoch is not trusted after a power failure anyway.
+        let epoch = incarnation.epoch.get().to_string().into_bytes();
+        even_if_full(write_file, &path, &epoch).map_err(|error| StartError::Note { path, error })?;
+        self.quorum.set_registration(incarnation);
+        Ok(())
+    }
+
+    /// Tells the controller which logs have lost records, and which are empty. Returns the report of the empty ones.
+    async fn report_incomplete_logs(&self, registration: &Registration, logs: &IncompleteLogs) -> Option<Registration> {
+        if !logs.short.is_empty() {
+            self.register(&Registration { logs: LogCondition::Short(logs.short.clone()), ..registration.clone() }).await;
+            // If this fails, the next start reports the same logs again.
+            self.partitions.checkpoint_offsets().await;
+        }
+        if logs.bare.is_empty() {
+            return None;
+        }
+        let report = Registration { logs: LogCondition::Bare(logs.bare.clone()), ..registration.clone() };
+        self.register(&report).await;
+        Some(report)
     }
 
     /// Runs before this node is unfenced, so its own automatic promotion causes no warning.

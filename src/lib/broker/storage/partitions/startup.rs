@@ -208,7 +208,7 @@ impl Deletions {
 }
 
 /// The logs that the controller must learn of before this node may lead.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct IncompleteLogs {
     /// Logs that have lost committed records. See [`LogCondition::Short`](crate::controller::LogCondition::Short).
     pub short: Vec<(TopicId, PartitionIndex)>,
