@@ -256,3 +256,74 @@ fn node_death_fails_the_run() {
     assert_eq!(code, Some(1));
     assert!(text.contains("node 1 died while the command was running"), "{text}");
 }
+
+/// Starts a command that runs `klog cluster run --hold`, and reads the cluster's details.
+fn hold(mut command: Command, temporary: TempDir) -> (BlockedRun, serde_json::Value) {
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut output = BufReader::new(child.stdout.take().unwrap());
+    let mut line = String::new();
+    output.read_line(&mut line).unwrap();
+    (BlockedRun { child, output, temporary }, serde_json::from_str(&line).unwrap())
+}
+
+#[test]
+fn hold_prints_an_environment_that_overrides_the_users_and_ends_with_stdin() {
+    let (command, temporary) = cluster_run(&["--hold", "--tls", "--sasl", "PLAIN", "--with", "registry", "--topic", "orders:4"]);
+    let (mut run, details) = hold(command, temporary);
+    assert_eq!(details["librdkafka_properties"]["sasl.password"].as_str().unwrap(), details["password"]);
+    assert_eq!(details["java_properties"]["ssl.truststore.location"].as_str().unwrap(), details["ca_file"]);
+    assert_eq!(details["env"]["SCHEMA_REGISTRY_URL"].as_str().unwrap(), details["registry_url"]);
+
+    let config = tempfile::tempdir().unwrap();
+    fs::create_dir(config.path().join("klog")).unwrap();
+    fs::write(config.path().join("klog/config.yaml"), "current: missing\n").unwrap();
+    let klog = |arguments: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.env("XDG_CONFIG_HOME", config.path());
+        for name in ["KLOG_BROKERS", "KLOG_CLUSTER", "KLOG_SASL_PASSWORD", "KLOG_SCHEMA_REGISTRY_URL", "KLOG_SCHEMA_REGISTRY_USER_INFO"] {
+            command.env(name, "not:valid:");
+        }
+        command.envs(details["cli_env"].as_object().unwrap().iter().map(|(name, value)| (name, value.as_str().unwrap())));
+        command.args(arguments).assert()
+    };
+    klog(&["consume", "orders", "-e", "-p", "3"]).success();
+    klog(&["schema", "list"]).success();
+    klog(&["cluster", "kill", "1"]).success();
+    assert_eq!(nodes_of(run.temporary.path()).len(), 0);
+    drop(run.child.stdin.take());
+    assert_eq!(run.end(), (Some(0), String::new()));
+}
+
+#[test]
+fn hold_ends_with_its_parent_even_if_stdin_stays_open() {
+    let temporary = tempfile::tempdir().unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "\"$0\" cluster run --hold; true", env!("CARGO_BIN_EXE_klog")]).env("TMPDIR", temporary.path());
+    let (mut run, _) = hold(shell, temporary);
+    let _stdin = run.child.stdin.take();
+    run.child.kill().unwrap();
+    until("the cluster is removed", TEST_TIMEOUT, || is_empty(run.temporary.path()).then_some(()));
+    run.end();
+}
+
+#[test]
+fn hold_fails_if_a_node_died() {
+    let (command, temporary) = cluster_run(&["--hold"]);
+    let (mut run, _) = hold(command, temporary);
+    let node = nodes_of(run.temporary.path())[0];
+    kill(node, Signal::SIGKILL).unwrap();
+    let mut line = String::new();
+    BufReader::new(run.child.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
+    assert!(line.contains("node 1 died"), "{line}");
+    drop(run.child.stdin.take());
+    assert_eq!(run.end().0, Some(1));
+}
+
+#[test]
+fn invalid_topics_and_a_command_with_hold_are_usage_errors() {
+    for wrong in ["--topic=a b", "--topic=", "--topic=a:0", "--topic=a:1:x", "--topic=a:1:1:1", "--topic=a:1:70000", "true"] {
+        let (mut command, temporary) = cluster_run(&["--hold", wrong]);
+        command.assert().code(2);
+        assert!(is_empty(temporary.path()));
+    }
+}

@@ -63,7 +63,6 @@ pub async fn run(
     let Some(name) = args.next() else {
         return Err(io::Error::from(io::ErrorKind::InvalidInput));
     };
-    let brokers = state.brokers();
     let mut watch = Watch::new(home, state);
     let mut interrupts = SignalsInfo::<WithRawSiginfo>::new([SIGINT])?;
     // SIGQUIT (Ctrl-\) is also meant for the command. A JVM, for example, prints its threads and continues.
@@ -72,21 +71,12 @@ pub async fn run(
     let _children = signal(SignalKind::child())?;
     let mut command = Command::new(name);
     end_with_us(command.as_std_mut());
-    command.envs(home.services().into_iter().filter_map(|status| Some((status.service.url_variable(), status.url?))));
     // An inherited value would send klog's own commands to another registry.
     if home.service_url(Service::Registry).is_some() {
         command.env_remove("KLOG_SCHEMA_REGISTRY_URL");
     }
-    command.envs(["KLOG_JAVA_PROPERTIES", "KLOG_LIBRDKAFKA_PROPERTIES"].into_iter().zip(state.client_files().into_iter().flatten()));
-    command.envs(state.exposed_brokers().map(|brokers| ("KLOG_EXPOSED_BROKERS", brokers)));
-    let mut child = command
-        .args(args)
-        .env("KLOG_BROKERS", &brokers)
-        .env("BOOTSTRAP_SERVERS", &brokers)
-        .env(VARIABLE, home.folder())
-        .env("PATH", path_with(&link_to(program, home)?))
-        .kill_on_drop(true)
-        .spawn()?;
+    command.args(args).envs(home.variables(state)).env("PATH", path_with(&link_to(program, home)?));
+    let mut child = command.kill_on_drop(true).spawn()?;
     let mut outcome = CommandOutcome { code: 0, died: Vec::new() };
     let record_deaths = |changes: Vec<Change>, outcome: &mut CommandOutcome| {
         for change in changes {
@@ -129,6 +119,21 @@ pub async fn run(
         terminate_orphans(home).await;
     }
     Ok(CommandOutcome { code: exit_code(status), ..outcome })
+}
+
+impl Home {
+    /// Returns the environment variables that tell an application where to find this cluster and its services.
+    #[doc(hidden)]
+    pub fn variables(&self, state: &ClusterState) -> Vec<(&'static str, OsString)> {
+        let brokers = OsString::from(state.brokers());
+        let mut variables = vec![("KLOG_BROKERS", brokers.clone()), ("BOOTSTRAP_SERVERS", brokers), (VARIABLE, self.folder().into())];
+        variables.extend(self.services().into_iter().filter_map(|status| Some((status.service.url_variable(), status.url?.into()))));
+        if let Some([java, librdkafka]) = state.client_files() {
+            variables.extend([("KLOG_JAVA_PROPERTIES", java.into()), ("KLOG_LIBRDKAFKA_PROPERTIES", librdkafka.into())]);
+        }
+        variables.extend(state.exposed_brokers().map(|brokers| ("KLOG_EXPOSED_BROKERS", brokers.into())));
+        variables
+    }
 }
 
 /// Terminates the processes that the command left behind.

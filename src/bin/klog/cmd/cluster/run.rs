@@ -1,8 +1,13 @@
 //! `klog cluster run`: runs a command against a temporary cluster, and exits with its status.
 
+mod hold;
+
 use std::ffi::OsString;
 
-use klog::cluster::{self, CommandOutcome, Died, Environment, NODES_DEFAULT, Plan, ShutdownSignal, State, TemporaryCluster, numbered};
+use klog::cluster::{
+    self, CommandOutcome, Died, Environment, NODES_DEFAULT, Plan, ShutdownSignal, State, TemporaryCluster, Topic, numbered,
+};
+use klog::types::TopicName;
 
 use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};
 use super::{current_exe, interruptible_by, runtime, services};
@@ -14,11 +19,22 @@ use crate::process::signals;
 
 #[derive(clap::Args)]
 struct RunArgs {
-    /// Number of nodes [default: 3]
+    /// Number of nodes [default: 3, or 1 with --hold]
     #[arg(short, long, value_name = "N", value_parser = parse_node_count)]
     nodes: Option<usize>,
     #[command(flatten)]
     definition: DefinitionArgs,
+    /// Create a topic (repeatable)
+    ///
+    /// NAME:6 sets the number of partitions, and NAME:6:3 also the replication factor.
+    #[arg(long, value_name = "NAME", value_parser = parse_topic)]
+    topic: Vec<Topic>,
+    /// Run no command: print JSON and wait for stdin to close
+    ///
+    /// For test fixtures. Prints the addresses, client properties and environment variables on one line. The cluster is removed when stdin
+    /// has input or is closed, or when the parent process exits.
+    #[arg(long, conflicts_with = "command")]
+    hold: bool,
     /// Command to run, with its arguments
     #[arg(value_name = "CMD", trailing_var_arg = true)]
     command: Vec<OsString>,
@@ -40,22 +56,31 @@ pub fn command() -> Subcommand {
         .examples(&[
             ("klog cluster run -- ./my-tests.sh", "Run tests against a temporary three-node cluster"),
             ("klog cluster run -n 1 --set num.partitions=6 -- sh", "Open a shell with a temporary broker"),
+            ("klog cluster run --hold --topic orders:6", "Print the details of a temporary broker, and keep it until you press Enter"),
         ])
 }
 
 fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
     let (out, argv) = (ctx.out, &args.command);
-    if argv.is_empty() {
+    if argv.is_empty() && !args.hold {
         return Err(Failure::usage("no command was given").hint("use 'klog cluster run -- COMMAND…'").into());
     }
     let (description, environment) = args.definition.load(out)?;
-    let mut nodes = args.nodes.map(numbered).or(description.nodes).unwrap_or_else(|| numbered(NODES_DEFAULT));
+    let default_count = if args.hold { 1 } else { NODES_DEFAULT };
+    let mut nodes = args.nodes.map(numbered).or(description.nodes).unwrap_or_else(|| numbered(default_count));
     // Concurrent runs may share the file.
     nodes.iter_mut().for_each(|node| node.port = None);
+    let mut topics = description.topics;
+    for topic in args.topic {
+        match topics.iter_mut().find(|known| known.name == topic.name) {
+            Some(known) => (known.partitions, known.replicas) = (topic.partitions.or(known.partitions), topic.replicas.or(known.replicas)),
+            None => topics.push(topic),
+        }
+    }
 
     let temporary = TemporaryCluster::new()?;
     let plan = temporary.plan(current_exe()?, nodes.len(), args.definition.broker_configs(description.settings)?);
-    let plan = Plan { nodes: Some(nodes), topics: description.topics, ..plan };
+    let plan = Plan { nodes: Some(nodes), topics, ..plan };
     warn_ignored_configs(&plan, out);
     let ended = runtime()?.block_on(run_command(&plan, &environment, argv, out))?;
     let dead_services: Vec<_> = plan.home.services().into_iter().filter(|status| status.state == State::Died).collect();
@@ -75,6 +100,7 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
     }
 }
 
+/// Starts the cluster and runs `argv`. Without a command, holds the cluster for the parent process.
 async fn run_command(plan: &Plan, environment: &Environment, argv: &[OsString], out: Output) -> anyhow::Result<CommandOutcome> {
     let mut ends = signals::listen()?;
     let up = interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(environment)).await?;
@@ -86,11 +112,26 @@ async fn run_command(plan: &Plan, environment: &Environment, argv: &[OsString], 
     let died = |died: &Died| {
         out.warn(format!("node {} died while the command was running{}{}", died.id, exit_status_suffix(died), log_tail_suffix(died)))
     };
+    if argv.is_empty() {
+        return hold::hold(&plan.home, &state, &mut ends, out, &died).await;
+    }
     let ended = cluster::run(&plan.home, &state, &plan.program, argv, &mut ends, died).await;
     ended.map_err(|error| {
         let name = argv.first().map(|word| word.to_string_lossy()).unwrap_or_default();
         Failure::failed("command", format!("cannot run {name}: {error}")).into()
     })
+}
+
+/// Parses `NAME[:PARTITIONS[:REPLICAS]]`.
+fn parse_topic(text: &str) -> Result<Topic, Failure> {
+    let invalid = |reason: String| Failure::usage(format!("invalid value {text:?} for --topic: {reason}"));
+    let malformed = || invalid("expected NAME[:PARTITIONS[:REPLICAS]] with positive numbers".to_owned());
+    let mut parts = text.splitn(3, ':');
+    let name = TopicName::new(parts.next().unwrap_or_default()).map_err(|error| invalid(error.to_string()))?;
+    let mut count = || parts.next().map(|part| part.parse::<i32>().ok().filter(|count| *count > 0).ok_or_else(malformed)).transpose();
+    let (partitions, replicas) = (count()?, count()?);
+    let replicas = replicas.map(i16::try_from).transpose().map_err(|_| invalid("the replication factor is too large".to_owned()))?;
+    Ok(Topic { name: name.to_string(), partitions, replicas, configs: Default::default() })
 }
 
 /// Formats a node's exit status as a suffix for a message.
