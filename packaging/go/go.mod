@@ -1,0 +1,3 @@
+module klogtest
+
+go 1.21
