@@ -6,7 +6,7 @@ use crate::client::{Admin, Client, ClientError, CommittedOffset, GroupInfo, Grou
 use crate::toolkit::Reporter;
 use crate::toolkit::format::text::count_of;
 use crate::toolkit::lag::{LagSnapshot, TotalLag};
-use crate::types::{Offset, TopicPartition};
+use crate::types::{Offset, TopicName, TopicPartition};
 
 /// The state that brokers report for a group that does not exist.
 pub const DEAD: &str = "Dead";
@@ -35,6 +35,17 @@ pub struct PartitionLag<'a> {
     pub lag: Option<i64>,
     /// The assigned members. Only a share group assigns a partition to several.
     pub members: Vec<&'a GroupMember>,
+}
+
+/// A group that reads a topic.
+#[derive(Debug)]
+pub struct TopicReader {
+    /// The topic.
+    pub topic: TopicName,
+    /// The group's type, state and members.
+    pub info: GroupInfo,
+    /// The group's lag in this topic.
+    pub lag: TotalLag,
 }
 
 impl GroupState {
@@ -91,6 +102,22 @@ impl GroupState {
         TotalLag { counted: total.counted.and_then(|_| exact()), ..total }
     }
 
+    /// Returns the lag in each topic of [`Self::partitions`].
+    pub fn topic_lags(&self, lags: &LagSnapshot) -> Vec<(TopicName, TotalLag)> {
+        let mut topics: Vec<TopicName> = self.partitions().into_iter().map(|tp| tp.topic).collect();
+        topics.dedup();
+        topics.into_iter().map(|topic| (topic.clone(), self.limited_to(&[topic]).total_lag(lags))).collect()
+    }
+
+    /// Returns the group without its offsets and assignments in other topics.
+    fn limited_to(&self, topics: &[TopicName]) -> GroupState {
+        let mut group = self.clone();
+        group.committed.retain(|tp, _| topics.contains(&tp.topic));
+        group.share.retain(|tp, _| topics.contains(&tp.topic));
+        group.info.members.iter_mut().for_each(|member| member.assigned.retain(|tp| topics.contains(&tp.topic)));
+        group
+    }
+
     /// A share group completes records out of order, so only the broker knows its exact lag.
     fn lag(&self, tp: &TopicPartition, lags: &LagSnapshot) -> Option<i64> {
         let committed = self.committed.get(tp).map(|committed| committed.offset);
@@ -132,6 +159,36 @@ impl GroupState {
 pub async fn describe(admin: &Admin, groups: &[String]) -> Vec<(String, Result<GroupState, ClientError>)> {
     let requests: Vec<_> = groups.iter().map(|group| GroupState::fetch(admin, group)).collect();
     groups.iter().cloned().zip(concurrently(requests).await).collect()
+}
+
+/// Finds the groups that have offsets, an assignment or a subscription in each topic. Warns about groups that cannot be checked.
+pub async fn readers(client: &Client, topics: &[TopicName], reporter: &dyn Reporter) -> Result<Vec<TopicReader>, ClientError> {
+    let admin = client.admin();
+    let (listed, errors) = admin.list_groups().await?;
+    for (broker, error) in errors {
+        reporter.warn(&format!("cannot list the groups of broker {broker}: {error}"));
+    }
+    let mut names: Vec<String> = listed.into_iter().map(|listing| listing.group).collect();
+    names.sort();
+    let mut groups = Vec::new();
+    for (name, group) in describe(&admin, &names).await {
+        match group {
+            Ok(group) => groups.push(group.limited_to(topics)),
+            Err(error) => reporter.warn(&format!("cannot tell which topics group '{name}' reads: {error}")),
+        }
+    }
+    let lags = fetch_lags(client, &Vec::from_iter(&groups), reporter).await?;
+    let mut readers = Vec::new();
+    for group in &groups {
+        let topic_lags = group.topic_lags(&lags);
+        for topic in topics {
+            let is_subscribed = group.info.members.iter().any(|member| member.topics.iter().any(|name| name == topic.as_str()));
+            let lag = topic_lags.iter().find(|(name, _)| name == topic).map(|(_, lag)| *lag).or(is_subscribed.then(TotalLag::default));
+            readers.extend(lag.map(|lag| TopicReader { topic: topic.clone(), info: group.info.clone(), lag }));
+        }
+    }
+    readers.sort_by(|a, b| a.topic.cmp(&b.topic));
+    Ok(readers)
 }
 
 /// Returns [`GroupState::committed`]. Unlike [`GroupState::fetch`], it works if the members use topics that the caller may not describe.

@@ -9,7 +9,7 @@ use std::ops::{ControlFlow, Range};
 use super::Reporter;
 use super::format::offset_expr::{OffsetExpr, OffsetRange};
 use super::offsets::{self, Watermarks};
-use super::range_reader::{RangeEvent, RangeReader};
+use super::range_reader::{RangeEvent, RangeReader, Ranges};
 use crate::client::{Client, ClientError, Consumer, Fetched};
 use crate::types::{Offset, TopicPartition};
 
@@ -29,6 +29,11 @@ impl TimeFilter {
     pub fn of(range: OffsetRange) -> TimeFilter {
         let time = |bound| if let Some(OffsetExpr::Time(ms)) = bound { Some(ms) } else { None };
         TimeFilter { start_ms: time(range.to.and(range.from)), end_ms: time(range.to) }
+    }
+
+    /// Like [`TimeFilter::of`], for a reader that always stops at the end of the log.
+    pub fn bounded(range: OffsetRange) -> TimeFilter {
+        TimeFilter::of(OffsetRange { to: range.to.or(Some(OffsetExpr::End)), ..range })
     }
 
     /// Returns whether a timestamp lies in the range.
@@ -51,6 +56,17 @@ pub struct RangeEnd {
     pub first_newer: Offset,
     /// The offset from which the search found only such records.
     pub end: Offset,
+}
+
+/// Resolves a range within the watermarks of every partition. The reader must still apply [`TimeFilter::bounded`].
+pub async fn resolve(client: &Client, range: OffsetRange, watermarks: &Watermarks, reporter: &dyn Reporter) -> Result<Ranges, ClientError> {
+    let admin = client.admin();
+    let starts = offsets::resolve(&admin, range.from.unwrap_or(OffsetExpr::Start), watermarks).await?;
+    let ends: Vec<Offset> = match range.to.unwrap_or(OffsetExpr::End) {
+        OffsetExpr::Time(ms) => find_ends(client, ms, watermarks, reporter).await?.into_values().map(|found| found.end).collect(),
+        to => offsets::resolve(&admin, to, watermarks).await?.into_iter().map(|(_, end)| end).collect(),
+    };
+    Ok(starts.into_iter().zip(ends).map(|((tp, start), end)| (tp, start.min(end)..end)).collect())
 }
 
 /// Finds where a range that ends at `end_ms` ends in each partition, by reading the records that follow the offset for that time.

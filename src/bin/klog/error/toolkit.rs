@@ -34,6 +34,8 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::NothingToReset => Failure::failed("nothing_to_reset", message),
             ToolErrorKind::UnsupportedGroupType => Failure::failed("group_type", message),
             ToolErrorKind::OffsetTooOld => Failure::failed("position_unknown", message),
+            ToolErrorKind::CannotRedrive => Failure::failed("cannot_redrive", message),
+            ToolErrorKind::FilterFailed(code) => Failure::failed(code, message),
             ToolErrorKind::Cancelled => Failure::failed("interrupted", message),
         };
         match &error.hint {

@@ -411,6 +411,12 @@ impl TopicWriter {
         &self.topic.name
     }
 
+    /// Returns the topic's partition count as of the last record.
+    #[doc(hidden)]
+    pub fn partitions_count(&self) -> usize {
+        self.queues.len()
+    }
+
     /// Buffers a record without blocking, and returns its partition. `tag` identifies the record in its [`DeliveryReport`].
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::client::config::Partitioner;
+use crate::types::PartitionIndex;
 
 /// A slow writer never fills a batch. Like the Java producer, it switches partitions after this many bytes, if they took [`SLOW`].
 const STEP_BYTES: usize = 16 << 10;
@@ -99,6 +100,22 @@ impl PartitionSelector {
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
         ((u128::from(self.random) * count as u128) >> 64) as usize
+    }
+}
+
+impl Partitioner {
+    /// Returns the partition of a key among `count` partitions, or `None` if the key does not determine it.
+    #[doc(hidden)]
+    pub fn partition_of_key(self, key: &[u8], count: usize) -> Option<PartitionIndex> {
+        let number = match self {
+            _ if count == 0 => return None,
+            Partitioner::ConsistentRandom if key.is_empty() => return None,
+            Partitioner::Random | Partitioner::Sticky => return None,
+            Partitioner::Murmur2 => murmur2_partition(key, count),
+            Partitioner::Consistent | Partitioner::ConsistentRandom => consistent_partition(key, count),
+            Partitioner::Fnv1a => fnv1a_partition(key, count),
+        };
+        PartitionIndex::new(i32::try_from(number).ok()?)
     }
 }
 

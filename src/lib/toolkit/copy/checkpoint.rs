@@ -31,7 +31,7 @@ impl CheckpointOwner {
     }
 }
 
-/// Identifies the topics for which a copy's offset is valid. Encoded as `TARGET [ID] [from ID] [to OFFSET]`.
+/// Identifies the topics for which a copy's offset is valid. Encoded as `TARGET [ID] [from ID] [to OFFSET] [filter HASH]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CopyCheckpoint {
     /// The target topic.
@@ -42,6 +42,8 @@ pub struct CopyCheckpoint {
     pub source: Option<TopicId>,
     /// A lower bound for the end offset of the target partition, if records keep their partitions.
     pub end_min: Option<Offset>,
+    /// Identifies the filter, if the copy has one.
+    pub filter_hash: Option<u64>,
 }
 
 impl CopyCheckpoint {
@@ -52,7 +54,8 @@ impl CopyCheckpoint {
         let target = words.next_if(|word| TopicId::parse(word).is_some()).and_then(TopicId::parse);
         let mut after = |word| words.next_if_eq(&word).and_then(|_| words.next());
         let (source, end_min) = (after("from").and_then(TopicId::parse), after("to").and_then(|end| Offset::new(end.parse().ok()?)));
-        Some(CopyCheckpoint { to, target, source, end_min }).filter(|metadata| metadata.to_string() == text)
+        let filter_hash = after("filter").and_then(|hash| u64::from_str_radix(hash, 16).ok());
+        Some(CopyCheckpoint { to, target, source, end_min, filter_hash }).filter(|metadata| metadata.to_string() == text)
     }
 }
 
@@ -61,7 +64,8 @@ impl fmt::Display for CopyCheckpoint {
         write!(f, "{}", self.to)?;
         self.target.iter().try_for_each(|id| write!(f, " {id}"))?;
         self.source.iter().try_for_each(|id| write!(f, " from {id}"))?;
-        self.end_min.iter().try_for_each(|end| write!(f, " to {end}"))
+        self.end_min.iter().try_for_each(|end| write!(f, " to {end}"))?;
+        self.filter_hash.iter().try_for_each(|hash| write!(f, " filter {hash:x}"))
     }
 }
 
@@ -96,6 +100,7 @@ mod tests {
             ("from to 9", Some(CheckpointOwner::Copy), Some("from")),
             ("to ID from ID", Some(CheckpointOwner::Copy), Some("to ID from ID")),
             ("c ID from ID to 9", Some(CheckpointOwner::Copy), Some("c ID from ID")),
+            ("c ID from ID to 9 filter 1f", Some(CheckpointOwner::Copy), Some("c ID from ID filter 1f")),
             ("^", Some(CheckpointOwner::Mirror), Some("^")),
             ("ID>ID@3 ^0:0,9:9", Some(CheckpointOwner::Mirror), Some("ID>ID ^0:0,9:9")),
         ] {

@@ -2,11 +2,12 @@
 //!
 //! The copy stops at the first record that cannot be delivered, so the target never has a gap.
 
+mod burst;
 pub mod checkpoint;
 mod group;
 pub mod offset_map;
 mod schemas;
-mod stall;
+pub(super) mod stall;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -15,12 +16,15 @@ use std::time::{Duration, Instant};
 
 use super::retention::RetentionCheck;
 use crate::client::{
-    Acks, ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, DeliveryReport, ErrorCode, Event, Fetched, GroupMetadata,
-    Header, NO_TIMESTAMP, NewRecord, Position, Producer, PushError, TopicWriter, Topics,
+    Acks, ClientError, Cluster, CommittedOffset, Consumer, DeliveryReport, ErrorCode, Event, Fetched, GroupMetadata, Header, NO_TIMESTAMP,
+    NewRecord, Position, Producer, PushError, TopicWriter, Topics,
 };
+use crate::toolkit::format::filter::Predicate;
+use crate::toolkit::format::record::{HeaderView, RecordView};
 use crate::toolkit::offsets::{self, NO_LEADER_TIMEOUT};
 use crate::toolkit::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicId, TopicName, TopicPartition};
+pub(super) use burst::Burst;
 use checkpoint::CopyCheckpoint;
 pub use group::check_checkpoint_group;
 use offset_map::OffsetMap;
@@ -30,12 +34,7 @@ use stall::StallMonitor;
 /// The longest wait for records in one poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a transaction stays open. `read_committed` consumers of the target lag by this much.
-const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
-/// The initial and minimum number of bytes sent between flushes. A full producer buffer could take a slow target minutes to drain, which
-/// would exceed the transaction timeout and delay checkpoints.
-const BURST_BYTES_MIN: u64 = 1 << 20;
-/// The burst size doubles after a flush that is faster than this, and halves otherwise.
-const BURST_FLUSH_TARGET: Duration = Duration::from_secs(2);
+pub(super) const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// Client properties that a copy needs to preserve order, avoid duplicates, skip aborted records and resume at the log start.
 pub const CLIENT_PROPERTIES: &[(&str, &str)] = &[
     ("acks", "all"),
@@ -104,10 +103,9 @@ pub struct Copier<'a> {
     pub(super) recreated: BTreeSet<TopicName>,
     /// The total size of the keys and values sent.
     pub bytes: u64,
-    /// Bytes sent in the current burst, including headers.
-    burst_bytes: u64,
-    /// The burst size that triggers a flush.
-    burst_bytes_max: u64,
+    burst: Burst,
+    /// Identifies the filter in the checkpoints of a transactional copy.
+    pub filter_hash: Option<u64>,
     /// The group to which each transaction commits its source offsets. `None` without transactions.
     positions: Option<GroupMetadata>,
     committed_at: Instant,
@@ -149,8 +147,8 @@ impl<'a> Copier<'a> {
             deleted_topics: BTreeSet::new(),
             recreated: BTreeSet::new(),
             bytes: 0,
-            burst_bytes: 0,
-            burst_bytes_max: BURST_BYTES_MIN,
+            burst: Burst::default(),
+            filter_hash: None,
             positions: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
             retention: RetentionCheck::default(),
@@ -208,11 +206,13 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    /// Copies until the end offsets, the deadline or cancellation. `on_progress` receives the number of acknowledged records.
+    /// Copies the records that pass `filter` until the end offsets, the deadline or cancellation. `on_progress` receives the number of
+    /// acknowledged records.
     pub fn run_until(
         &mut self,
         cancellation: &mut CancellationToken,
         until: Option<Instant>,
+        mut filter: Option<&mut Predicate<'_>>,
         mut on_progress: impl FnMut(u64),
     ) -> Result<CopyOutcome, ToolError> {
         let mut idle = false;
@@ -253,9 +253,9 @@ impl<'a> Copier<'a> {
                 }
                 Some(Event::Records(fetched)) => {
                     idle = false;
-                    self.write(&fetched)?;
+                    self.write(&fetched, filter.as_deref_mut())?;
                     self.reached(fetched.tp(), fetched.next_offset());
-                    self.apply_backpressure()?;
+                    self.burst.flush_if_full(&self.producer, &self.stall)?;
                 }
                 Some(Event::Failed { tp, error: ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. } })
                     if self.end(&tp).is_none() =>
@@ -290,17 +290,6 @@ impl<'a> Copier<'a> {
         }
     }
 
-    /// Flushes at the end of each burst and adapts the burst size to the speed of the target.
-    fn apply_backpressure(&mut self) -> Result<(), ToolError> {
-        if self.burst_bytes_max <= self.burst_bytes {
-            let (began, last) = (Instant::now(), self.burst_bytes_max);
-            self.flush()?;
-            let next = if began.elapsed() < BURST_FLUSH_TARGET { last.saturating_mul(2) } else { last / 2 };
-            (self.burst_bytes, self.burst_bytes_max) = (0, next.max(BURST_BYTES_MIN));
-        }
-        Ok(())
-    }
-
     /// Pauses the partition if `at` has reached its end offset.
     fn reached(&mut self, tp: &TopicPartition, at: Offset) {
         if self.end(tp).is_some_and(|end| end <= at) && self.open.remove(tp) {
@@ -312,7 +301,7 @@ impl<'a> Copier<'a> {
         self.ends.get(tp).copied().flatten()
     }
 
-    fn write(&mut self, fetched: &Fetched) -> Result<(), ToolError> {
+    fn write(&mut self, fetched: &Fetched, mut filter: Option<&mut Predicate<'_>>) -> Result<(), ToolError> {
         let tp = fetched.tp();
         let end = self.end(tp);
         if let Some(rewound) = fetched.rewound().filter(|_| self.writers.contains_key(&tp.topic)) {
@@ -330,16 +319,30 @@ impl<'a> Copier<'a> {
             if end.is_some_and(|end| end <= record.offset) {
                 return ControlFlow::Break(Ok(()));
             }
+            match filter.as_mut().map(|filter| filter(&RecordView::of(fetched, record, &HeaderView::all(record)))) {
+                None | Some(Ok(true)) => {}
+                Some(Ok(false)) => return ControlFlow::Continue(()),
+                Some(Err(error)) => return ControlFlow::Break(Err(error)),
+            }
             bytes += (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
             oldest = oldest.into_iter().chain(record.timestamp).min();
-            self.burst_bytes += record.headers.map(|header| (header.key.len() + header.value.map_or(0, <[u8]>::len)) as u64).sum::<u64>();
-            match push(writer, (&self.producer, &self.stall), route, tp, record) {
+            let headers: Vec<Header<'_>> = record.headers.collect();
+            let new = NewRecord {
+                key: record.key,
+                value: record.value,
+                headers: &headers,
+                timestamp: Some(record.timestamp.unwrap_or(NO_TIMESTAMP)),
+                partition: route.keeps_partitions.then_some(tp.partition),
+            };
+            self.burst.add(&new);
+            // Keep the codec. Uncompressed records need more space and may exceed the target's size limit.
+            writer.set_compression(record.batch.compression);
+            match push(writer, (&self.producer, &self.stall), &new, tp, record.offset) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(error) => ControlFlow::Break(Err(error)),
             }
         })?;
         self.bytes += bytes;
-        self.burst_bytes += bytes;
         if let Some(text) = oldest.and_then(|oldest| self.retention.check(Some((self.from, &tp.topic)), (self.to, &route.to), oldest)) {
             self.reporter.warn(&format!("target topic {text}"));
         }
@@ -485,6 +488,7 @@ impl<'a> Copier<'a> {
                     target: offset_map.target,
                     source: offset_map.topic,
                     end_min,
+                    filter_hash: self.filter_hash,
                 };
                 let metadata = self.writers.get(&tp.topic).map(|writer| note(writer).to_string()).unwrap_or_default();
                 CommittedOffset { offset, epoch: offset_map.epoch, metadata }
@@ -572,32 +576,23 @@ pub fn source_truncated(tp: &TopicPartition, copied_to: Offset) -> ToolError {
     ToolError::new(ToolErrorKind::SourceTruncated, message).hint(hint)
 }
 
-fn push(
+/// Passes a record to the producer, and waits while its buffer is full. `tp` and `offset` are the record's position in the source.
+pub(super) fn push(
     writer: &mut TopicWriter,
     (producer, stall): (&Producer, &StallMonitor<'_>),
-    route: &Route,
+    new: &NewRecord<'_>,
     tp: &TopicPartition,
-    record: &ConsumerRecord<'_>,
+    offset: Offset,
 ) -> Result<(), ToolError> {
-    let headers: Vec<Header<'_>> = record.headers.collect();
-    let new = NewRecord {
-        key: record.key,
-        value: record.value,
-        headers: &headers,
-        timestamp: Some(record.timestamp.unwrap_or(NO_TIMESTAMP)),
-        partition: route.keeps_partitions.then_some(tp.partition),
-    };
-    // Keep the codec. Uncompressed records need more space and may exceed the target's size limit.
-    writer.set_compression(record.batch.compression);
-    let tag = record.offset.get().unsigned_abs();
+    let tag = offset.get().unsigned_abs();
     let pushed = loop {
-        match writer.push(&new, tag) {
+        match writer.push(new, tag) {
             Err(PushError::Full { bytes_len }) => stall.wait_for_some(producer.wait_for_capacity(bytes_len))?,
             Err(PushError::Closed) => return Err(writer.close_reason().into()),
             pushed => break pushed,
         }
     };
-    pushed.map(drop).map_err(|error| ToolError::new(ToolErrorKind::RecordRejected, format!("{tp} offset {}: {error}", record.offset)))
+    pushed.map(drop).map_err(|error| ToolError::new(ToolErrorKind::RecordRejected, format!("{tp} offset {offset}: {error}")))
 }
 
 impl DeliveryState {

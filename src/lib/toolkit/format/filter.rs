@@ -2,8 +2,12 @@
 
 use regex::bytes::Regex;
 
+use super::json;
 use super::record::RecordView;
 use crate::toolkit::ToolError;
+
+/// Decides whether an operation includes a record. An error stops the operation.
+pub type Predicate<'a> = dyn FnMut(&RecordView<'_>) -> Result<bool, ToolError> + 'a;
 
 /// A condition on the key, the value or a header.
 #[derive(Debug)]
@@ -47,16 +51,41 @@ impl RecordFilter {
     /// Returns whether the record meets the condition. Null matches no pattern, not even the empty one.
     pub fn matches(&self, view: &RecordView<'_>) -> bool {
         let found = match &self.field {
-            Field::Key => view.key.is_some_and(|key| self.regex.is_match(key)),
-            Field::Value => view.value.is_some_and(|value| self.regex.is_match(value)),
+            Field::Key => view.key.is_some_and(|key| self.is_match(key)),
+            Field::Value => view.value.is_some_and(|value| self.is_match(value)),
             Field::Header(name) => view
                 .headers
                 .iter()
                 .filter(|header| header.name == name)
-                .any(|header| header.value.is_some_and(|value| self.regex.is_match(value))),
+                .any(|header| header.value.is_some_and(|value| self.is_match(value))),
         };
         found != self.negated
     }
+
+    /// JSON also matches if it does so without its optional escapes, so that `Müller` finds `"M\u00fcller"`.
+    fn is_match(&self, bytes: &[u8]) -> bool {
+        self.regex.is_match(bytes) || without_optional_escapes(bytes).is_some_and(|plain| self.regex.is_match(&plain))
+    }
+}
+
+/// Rewrites the strings in JSON with only the escapes that JSON requires. Returns `None` for other bytes, or if nothing would change.
+fn without_optional_escapes(bytes: &[u8]) -> Option<Vec<u8>> {
+    let has_escapes = memchr::memchr_iter(b'\\', bytes).any(|at| matches!(bytes.get(at + 1), Some(b'u' | b'/')));
+    if !has_escapes || !json::is_valid(bytes) {
+        return None;
+    }
+    let mut plain = Vec::with_capacity(bytes.len());
+    for token in json::tokens(bytes) {
+        match token.starts_with(b"\"").then(|| json::content(token)) {
+            Some(Ok(Some(text))) => {
+                plain.push(b'"');
+                super::jsonl::write_escaped(&mut plain, &text);
+                plain.push(b'"');
+            }
+            Some(Ok(None) | Err(_)) | None => plain.extend_from_slice(token),
+        }
+    }
+    Some(plain)
 }
 
 #[cfg(test)]

@@ -96,6 +96,11 @@ impl JqResult {
         &self.0
     }
 
+    /// Returns whether jq treats the result as true: it is neither `false` nor `null`.
+    pub fn is_true(&self) -> bool {
+        !matches!(self.json(), b"false" | b"null")
+    }
+
     /// Returns a string without quotes and any other result as JSON, like `jq -r`.
     pub fn text(&self) -> std::borrow::Cow<'_, [u8]> {
         super::json::content(&self.0).ok().flatten().unwrap_or(self.json().into())

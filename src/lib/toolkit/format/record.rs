@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+use crate::client::{ConsumerRecord, Fetched, TimestampType};
+use crate::types::Offset;
+
 /// A record and its metadata, borrowed from a fetch response or a segment.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordView<'a> {
@@ -27,6 +30,24 @@ pub struct RecordView<'a> {
     pub index: u64,
 }
 
+impl<'a> RecordView<'a> {
+    /// Returns the view of a fetched record. `headers` comes from [`HeaderView::all`].
+    pub fn of(fetched: &'a Fetched, record: &ConsumerRecord<'a>, headers: &'a [HeaderView<'a>]) -> RecordView<'a> {
+        RecordView {
+            topic: fetched.tp().topic.as_str(),
+            partition: fetched.tp().partition.get(),
+            offset: record.offset.get(),
+            timestamp: record.timestamp.map_or(-1, |time| time.0),
+            batch: BatchMetadata::of(record),
+            key: record.key,
+            value: record.value,
+            headers,
+            marks: LogOffsets::of(fetched),
+            index: 0,
+        }
+    }
+}
+
 /// A header of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeaderView<'a> {
@@ -34,6 +55,13 @@ pub struct HeaderView<'a> {
     pub name: &'a [u8],
     /// `None` is null.
     pub value: Option<&'a [u8]>,
+}
+
+impl<'a> HeaderView<'a> {
+    /// Returns the headers of a fetched record.
+    pub fn all(record: &ConsumerRecord<'a>) -> Vec<HeaderView<'a>> {
+        record.headers.map(|header| HeaderView { name: header.key, value: header.value }).collect()
+    }
 }
 
 /// The batch header fields that apply to each record.
@@ -56,6 +84,20 @@ pub struct BatchMetadata {
 }
 
 impl BatchMetadata {
+    /// Returns the metadata of a fetched record's batch.
+    pub fn of(record: &ConsumerRecord<'_>) -> BatchMetadata {
+        let batch = record.batch;
+        BatchMetadata {
+            log_append_time: batch.timestamp_type == TimestampType::LogAppendTime,
+            leader_epoch: batch.leader_epoch.map_or(-1, |epoch| epoch.get()),
+            producer_id: batch.producer.map_or(-1, |(id, _)| id.get()),
+            producer_epoch: batch.producer.map_or(-1, |(_, epoch)| epoch.get()),
+            compression: batch.compression.name(),
+            transactional: batch.transactional,
+            control: batch.control,
+        }
+    }
+
     /// Returns Kafka's name for the timestamp type.
     pub fn timestamp_type(&self) -> &'static str {
         if self.log_append_time { "LogAppendTime" } else { "CreateTime" }
@@ -71,6 +113,15 @@ pub struct LogOffsets {
     pub last_stable: i64,
     /// The high watermark.
     pub high_watermark: i64,
+}
+
+impl LogOffsets {
+    /// Returns the partition's offsets at the time of the fetch.
+    pub fn of(fetched: &Fetched) -> LogOffsets {
+        let marks = fetched.partition_offsets();
+        let at = |offset: Option<Offset>| offset.map_or(-1, |offset| offset.get());
+        LogOffsets { log_start: at(marks.log_start), last_stable: at(marks.last_stable), high_watermark: at(marks.high_watermark) }
+    }
 }
 
 /// A record parsed from input.

@@ -14,7 +14,7 @@ pub fn count_of(count: u64, what: &str) -> String {
 }
 
 /// Returns the start of some input, for a message.
-pub(super) fn excerpt(bytes: &[u8]) -> String {
+pub(crate) fn excerpt(bytes: &[u8]) -> String {
     const BYTES_MAX: usize = 200;
     visible(&String::from_utf8_lossy(&bytes[..bytes.len().min(BYTES_MAX)])) + if bytes.len() > BYTES_MAX { "…" } else { "" }
 }

@@ -26,7 +26,7 @@ impl Mirror<'_> {
         let mut until = Instant::now();
         loop {
             until = due.min(until + began.elapsed().clamp(COMMIT_INTERVAL_MIN, COMMIT_INTERVAL_MAX));
-            let outcome = copier.run_until(cancellation, Some(until), &mut *on_progress)?;
+            let outcome = copier.run_until(cancellation, Some(until), None, &mut *on_progress)?;
             let mut advanced = copier.checkpoint()?;
             advanced.retain(|tp, checkpoint| checkpoints.get(tp) != Some(checkpoint));
             checkpoints.extend(advanced.clone());

@@ -13,7 +13,7 @@ pub struct ConsumeArgs {
     #[arg(value_name = "TOPIC")]
     pub from: Vec<String>,
     /// Same as the TOPIC argument (repeatable)
-    #[arg(short, long)]
+    #[arg(short, long, hide_short_help = true)]
     pub topic: Vec<String>,
     /// Treat topic names as regular expressions
     ///
@@ -47,7 +47,7 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "COMMAND")]
     pub exec: Option<String>,
     /// Run up to N commands at a time [default: 1]
-    #[arg(short, long, value_name = "N")]
+    #[arg(short, long, value_name = "N", hide_short_help = true)]
     pub jobs: Option<usize>,
     /// Wait after a failed command [default: 200ms]
     ///
@@ -68,6 +68,17 @@ pub struct ConsumeArgs {
     /// run of old records.
     #[arg(long, value_name = "N")]
     pub tail: Option<usize>,
+    /// Print the current value of each key, then exit
+    ///
+    /// Prints the last record of each key in each partition, unless it is a tombstone. Records without a key are skipped. --grep and --jq
+    /// apply after this selection. With an end in -o, only the records before that end count.
+    #[arg(long)]
+    pub last_per_key: bool,
+    /// Print what GROUP has not read yet, then exit
+    ///
+    /// Starts at the group's committed offsets, without joining the group or committing. TOPIC defaults to the group's topics.
+    #[arg(long, value_name = "GROUP", value_parser = args::non_empty)]
+    pub backlog: Option<String>,
     /// 'time' merges partitions by timestamp
     ///
     /// By default, records are printed as they arrive. The merge waits for every partition that may have an older record: up to 200 ms for
@@ -183,6 +194,8 @@ pub fn command() -> Subcommand {
              uuid         a UUID, as text or 16 bytes\n\
              PACK         a kcat pack string such as '>q', of < > b B h H i I q Q c s $\n\
              raw          no decoding\n\n\
+             -s header:NAME=TYPE decodes a header as a number, a UUID or with a pack string. -s headers=auto prints the binary partitions, \
+             offsets and timestamps in Spring Kafka's headers in decimal.\n\n\
              Positions (-o):\n\
              start    the log start offset\n\
              end      the end of the partition\n\
@@ -239,6 +252,8 @@ pub fn command() -> Subcommand {
             ("klog consume orders --tail 10", "Print the ten newest records across all partitions, then wait for more"),
             ("klog consume orders -e --jq 'select(.value.total > 10) | .value' --output csv", "Export large orders for a spreadsheet"),
             ("klog consume orders -s auto --registry http://localhost:8081", "Print Avro, Protobuf and JSON Schema records as JSON"),
+            ("klog consume prices --last-per-key -K =", "Print the current value of each key"),
+            ("klog consume --backlog billing -c 10", "Print ten records that group 'billing' has not read yet"),
             ("klog consume __consumer_offsets -e", "Print decoded offset commits"),
             ("klog consume orders -g billing -c 100", "Consume the next 100 records as group 'billing'"),
             ("klog consume jobs --share workers --exec ./resize.sh -j 4", "Process a work queue with four commands at a time"),

@@ -1,11 +1,12 @@
-//! `consume -s`: decodes keys and values before they are filtered and printed.
+//! `consume -s`: decodes keys, values and headers before they are filtered and printed.
 
 use std::io::IsTerminal;
 
 use klog::registry::RegistryClient;
 use klog::registry::serdes::{Decoding, Deserializer, FileSelector, RecordPart, SerdeError};
 use klog::toolkit::format::jsonl::Embed;
-use klog::toolkit::format::record::RecordView;
+use klog::toolkit::format::record::{HeaderView, RecordView};
+use klog::toolkit::redrive::binary_number;
 
 use super::command::{ConsumeArgs, OutputType, ValueType};
 use crate::context::Context;
@@ -13,11 +14,18 @@ use crate::error::Failure;
 use crate::output::Output;
 use crate::session::registry;
 
+/// The value of `-s` that decodes the binary numbers in well-known headers.
+const KNOWN_HEADERS: &str = "headers=auto";
+
 /// Which deserializers to use.
 #[derive(Debug)]
 pub struct DecodingOptions {
     key: Decoding,
     value: Decoding,
+    /// From `header:NAME=TYPE`.
+    headers: Vec<(String, Decoding)>,
+    /// From `headers=auto`.
+    decodes_known_headers: bool,
     registry: Option<RegistryClient>,
     /// Decoding was not requested, so a failure is only a warning.
     is_implicit: bool,
@@ -35,23 +43,59 @@ impl DecodingOptions {
         if is_implicit && (args.raw || !std::io::stdout().is_terminal() || formats_stored_bytes(args)) {
             return Ok(None);
         }
-        let (key, value) = if is_implicit { (Decoding::Auto, Decoding::Auto) } else { parse_all(&args.deserializer)? };
-        let key = if uses_key(args, out) { key } else { Decoding::Raw };
-        let registry = if is_implicit {
+        let options = if is_implicit {
             let found = registry::find(ctx, url).inspect_err(|error| out.warn(format!("records are not decoded: {error:#}")));
-            let Ok(Some(registry)) = found else { return Ok(None) };
-            Some(registry)
+            let Ok(registry @ Some(_)) = found else { return Ok(None) };
+            let key = if uses_key(args, out) { Decoding::Auto } else { Decoding::Raw };
+            let raw = DecodingOptions::parse(&[], url, false, is_structured(args, out), ctx)?;
+            DecodingOptions { key, value: Decoding::Auto, registry, is_implicit, ..raw }
         } else {
-            let needs_registry = [&key, &value].iter().any(|decoding| matches!(decoding, Decoding::Auto | Decoding::Registered(_)));
-            needs_registry.then(|| registry::require(ctx, url)).transpose()?
+            DecodingOptions::parse(&args.deserializer, url, uses_key(args, out), is_structured(args, out), ctx)?
         };
-        let embeds_value = args.value != Some(ValueType::Text);
-        Ok(Some(DecodingOptions { key, value, registry, is_implicit, embeds_value, is_structured: is_structured(args, out), out }))
+        Ok(Some(DecodingOptions { embeds_value: args.value != Some(ValueType::Text), ..options }))
+    }
+
+    /// Parses the values of `-s`. Keys are decoded only if something reads them. `is_structured` is set if records become JSON or CSV.
+    pub fn parse(
+        arguments: &[String],
+        url: Option<&str>,
+        reads_keys: bool,
+        is_structured: bool,
+        ctx: &Context,
+    ) -> anyhow::Result<DecodingOptions> {
+        let is_for_headers = |argument: &&String| ["header:", "header=", "headers="].iter().any(|prefix| argument.starts_with(prefix));
+        let (for_headers, others): (Vec<&String>, Vec<&String>) = arguments.iter().partition(is_for_headers);
+        let (key, value) = parse_all(&others)?;
+        let key = if reads_keys { key } else { Decoding::Raw };
+        let named = for_headers.iter().filter(|argument| argument.as_str() != KNOWN_HEADERS);
+        let headers = named.map(|argument| parse_header(argument)).collect::<Result<_, _>>()?;
+        let needs_registry = [&key, &value].iter().any(|decoding| matches!(decoding, Decoding::Auto | Decoding::Registered(_)));
+        Ok(DecodingOptions {
+            key,
+            value,
+            headers,
+            decodes_known_headers: for_headers.iter().any(|argument| argument.as_str() == KNOWN_HEADERS),
+            registry: needs_registry.then(|| registry::require(ctx, url)).transpose()?,
+            is_implicit: false,
+            embeds_value: true,
+            is_structured,
+            out: ctx.out,
+        })
+    }
+}
+
+/// Parses `header:NAME=TYPE`.
+fn parse_header(argument: &str) -> Result<(String, Decoding), Failure> {
+    let parts = argument.strip_prefix("header:").and_then(|rest| rest.rsplit_once('='));
+    match parts.map(|(name, decoding)| (name, Decoding::parse(decoding))) {
+        Some((name, Ok(decoding @ (Decoding::Primitive(_) | Decoding::Raw)))) => Ok((name.to_owned(), decoding)),
+        Some(_) | None => Err(Failure::usage(format!("invalid -s '{argument}'"))
+            .hint("use -s headers=auto for Spring Kafka's headers, or -s header:NAME=TYPE with a number type, uuid or a pack string")),
     }
 }
 
 /// Returns the decodings of keys and values. `key=` and `value=` override an argument without a prefix.
-fn parse_all(arguments: &[String]) -> Result<(Decoding, Decoding), Failure> {
+fn parse_all(arguments: &[&String]) -> Result<(Decoding, Decoding), Failure> {
     let (mut key, mut value, mut both) = (None, None, None);
     for argument in arguments {
         let (slot, name) = match argument.split_once('=') {
@@ -101,6 +145,7 @@ fn formats_stored_bytes(args: &ConsumeArgs) -> bool {
 pub struct RecordDecoder<'a> {
     key: PartDecoder<'a>,
     value: PartDecoder<'a>,
+    headers: Vec<(&'a str, Deserializer)>,
 }
 
 struct PartDecoder<'a> {
@@ -120,11 +165,18 @@ impl<'a> RecordDecoder<'a> {
             let quotes_line_breaks = !options.is_structured && !matches!(decoding, Decoding::Primitive(_));
             PartDecoder { options, part, deserializer, buffer: Vec::new(), quotes_line_breaks, has_warned: false }
         });
-        RecordDecoder { key, value }
+        let headers = options.headers.iter();
+        let headers = headers.map(|(name, decoding)| (name.as_str(), Deserializer::new(RecordPart::Value, decoding.clone(), None)));
+        RecordDecoder { key, value, headers: headers.collect() }
     }
 
-    /// Returns the decoded record, and which of its parts `-J` nests. `embed` applies to a value that was not decoded.
-    pub fn decode<'r>(&'r mut self, record: &RecordView<'r>, embed: Embed) -> Result<(RecordView<'r>, Embed), Failure> {
+    /// Calls `f` with the decoded record, and which of its parts `-J` nests. `embed` applies to a value that was not decoded.
+    pub fn decode<T>(&mut self, record: &RecordView<'_>, embed: Embed, f: impl FnOnce(&RecordView<'_>, Embed) -> T) -> Result<T, Failure> {
+        let texts = self.decode_headers(record)?;
+        let decoded = record.headers.iter().zip(&texts);
+        let decoded: Vec<_> =
+            decoded.map(|(header, text)| HeaderView { name: header.name, value: text.as_deref().or(header.value) }).collect();
+        let headers = if decoded.is_empty() { record.headers } else { &decoded[..] };
         let embeds_value = self.value.options.embeds_value;
         let (key, value) = (self.key.decode(record, record.key)?, self.value.decode(record, record.value)?);
         let embed =
@@ -134,10 +186,30 @@ impl<'a> RecordDecoder<'a> {
                 (true, false) => Embed::Key,
                 (true, true) => Embed::Both,
             };
-        Ok((
-            RecordView { key: key.map(|(text, _)| text).or(record.key), value: value.map(|(text, _)| text).or(record.value), ..*record },
-            embed,
-        ))
+        let (key, value) = (key.map(|(text, _)| text).or(record.key), value.map(|(text, _)| text).or(record.value));
+        Ok(f(&RecordView { key, value, headers, ..*record }, embed))
+    }
+
+    /// Returns the decoded text of each header, or `None` to keep its bytes. The result is empty if no header is ever decoded.
+    fn decode_headers(&mut self, record: &RecordView<'_>) -> Result<Vec<Option<Vec<u8>>>, Failure> {
+        let decodes_known = self.value.options.decodes_known_headers;
+        if self.headers.is_empty() && !decodes_known {
+            return Ok(Vec::new());
+        }
+        let decode = |header: &HeaderView<'_>| {
+            let named = self.headers.iter_mut().rfind(|(name, _)| name.as_bytes() == header.name);
+            let Some(((name, deserializer), bytes)) = named.zip(header.value) else {
+                return Ok(binary_number(header).filter(|_| decodes_known).map(|number| number.to_string().into_bytes()));
+            };
+            let mut text = Vec::new();
+            let decoded = deserializer.decode(record.topic, bytes, None, &mut text).map_err(|error| {
+                let message =
+                    format!("cannot decode header '{name}' at {}-{}, offset {}: {error}", record.topic, record.partition, record.offset);
+                Failure { message, ..error.into() }
+            })?;
+            Ok(decoded.map(|_| text))
+        };
+        record.headers.iter().map(decode).collect()
     }
 }
 

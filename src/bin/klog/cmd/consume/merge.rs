@@ -8,8 +8,6 @@ use klog::client::{ConsumerRecord, Fetched};
 use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
 use klog::types::{Offset, TopicPartition};
 
-use super::printer::{batch_metadata, log_offsets};
-
 /// The buffer budget for all partitions together. A partition that exceeds its part of it is paused.
 const BUFFER_BYTES_MAX: usize = 32 << 20;
 /// The limit including the fetches that were in flight when their partitions were paused.
@@ -40,11 +38,11 @@ impl OwnedRecord {
         OwnedRecord {
             offset: record.offset,
             timestamp: record.timestamp.map_or(-1, |time| time.0),
-            batch: batch_metadata(record),
+            batch: BatchMetadata::of(record),
             key: record.key.map(<[u8]>::to_vec),
             value: record.value.map(<[u8]>::to_vec),
             headers: record.headers.map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec))).collect(),
-            log_offsets: log_offsets(fetched),
+            log_offsets: LogOffsets::of(fetched),
         }
     }
 

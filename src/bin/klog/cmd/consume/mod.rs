@@ -2,12 +2,15 @@
 //!
 //! `Consumer (prefetches) → Printer (filters, formats) → TrackedStdout (knows what was read) → Committer (in a group)`
 
+mod backlog;
 mod command;
 mod committer;
-mod decoding;
+pub mod decoding;
 mod emit;
 mod follow;
 mod group;
+mod key_offsets;
+mod last_per_key;
 mod merge;
 mod options;
 mod plan;
@@ -34,6 +37,7 @@ use crate::output::report::count_of;
 use crate::output::{self, Output, Unit};
 use crate::process::signals::Shutdown;
 use crate::session::{self, CommandProperties, Session};
+use backlog::Backlog;
 use command::ConsumeArgs;
 pub use command::command;
 use committer::Committer;
@@ -74,10 +78,14 @@ fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
         return Err(Failure::usage("cannot join a group through the group.id property").hint("use -g GROUP").into());
     }
     let session = Session::open_parallel(config)?;
-    let topics = topics(&session, &options)?;
+    let backlog = options.backlog.as_deref().map(|group| Backlog::fetch(&session, group)).transpose()?;
+    let topics = match &backlog {
+        Some(backlog) if options.topics.is_empty() => backlog.topics(&session)?,
+        Some(_) | None => topics(&session, &options)?,
+    };
     let mut plan = match options.tail {
         Some(_) => Plan::default(),
-        None => Plan::new(&session, &options, &topics, out)?,
+        None => Plan::new(&session, &options, &topics, backlog.as_ref(), out)?,
     };
     let failed = !plan.errors.is_empty();
     plan.errors.iter().for_each(|error| report_partition_error(error, out));
@@ -106,6 +114,9 @@ fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     reader.consumer.show_control(options.control);
     let outcome = session.block_on(async {
+        if options.last_per_key {
+            return reader.last_per_key(&plan, &options).await;
+        }
         if let Some(search) = search {
             let Some(after) = reader.tail(search, &options).await? else { return Ok(reader.outcome()) };
             plan = after;

@@ -50,6 +50,9 @@ pub struct Options {
     /// Start with this many of the newest records across all partitions.
     pub tail: Option<usize>,
     pub merges_by_time: bool,
+    pub last_per_key: bool,
+    /// The group whose committed offsets are the start.
+    pub backlog: Option<String>,
     /// Whether to print transaction markers.
     pub control: bool,
     /// Whether to print internal records without decoding them.
@@ -76,7 +79,7 @@ pub enum Layout {
 impl Options {
     pub fn new(args: &ConsumeArgs, ctx: &Context) -> anyhow::Result<Options> {
         let topics: Vec<String> = unique(&[&args.from[..], &args.topic].concat()).into_iter().map(str::to_owned).collect();
-        if topics.is_empty() {
+        if topics.is_empty() && (args.backlog.is_none() || args.regex) {
             return Err(Failure::usage("no topic was given").hint("usage: klog consume TOPIC").into());
         }
         let range = range(args)?;
@@ -97,7 +100,7 @@ impl Options {
             range,
             // A share group would accept the records that the filter drops.
             times: if args.share.is_some() { TimeFilter::default() } else { TimeFilter::of(range) },
-            exit: args.exit,
+            exit: exits(args),
             count: args.count,
             layout: layout(args, ctx.out.json)?,
             rendering: rendering(),
@@ -107,11 +110,17 @@ impl Options {
             timeout: args.timeout,
             tail: args.tail,
             merges_by_time: args.order == Some(Order::Time),
+            last_per_key: args.last_per_key,
+            backlog: args.backlog.clone(),
             control: args.control,
             raw: args.raw,
             decoding: DecodingOptions::new(args, ctx)?,
         })
     }
+}
+
+fn exits(args: &ConsumeArgs) -> bool {
+    args.exit || args.last_per_key || args.backlog.is_some()
 }
 
 /// Combines `-o` and `-e`. kcat spells a time range as two flags: `-o s@START -o e@END`.
@@ -126,10 +135,10 @@ fn range(args: &ConsumeArgs) -> Result<OffsetRange, Failure> {
     if args.group.is_none() && range.from == Some(OffsetExpr::Stored) {
         return Err(Failure::usage("-o stored requires a consumer group").hint("set one with -g GROUP"));
     }
-    if !args.exit && matches!(range.to, Some(OffsetExpr::Time(to)) if to > now_ms()) {
+    if !exits(args) && matches!(range.to, Some(OffsetExpr::Time(to)) if to > now_ms()) {
         return Err(Failure::usage("the end of the range is in the future").hint("add -e to read up to the current end of the log"));
     }
-    Ok(OffsetRange { to: range.to.or(args.exit.then_some(OffsetExpr::End)), ..range })
+    Ok(OffsetRange { to: range.to.or(exits(args).then_some(OffsetExpr::End)), ..range })
 }
 
 /// Parses a position or range, and accepts kcat's `s@TIME` for `@TIME`.
@@ -140,6 +149,18 @@ pub fn parse_offset(text: &str) -> Result<OffsetRange, Failure> {
 fn check_conflicts(args: &ConsumeArgs) -> Result<(), Failure> {
     if args.group.is_some() && args.partitions.is_some() {
         return Err(Failure::usage("cannot use -p with -g: the group assigns the partitions"));
+    }
+    let joins = first_given(&[("-g", args.group.is_some()), ("--share", args.share.is_some())]);
+    let reorders = first_given(&[("--tail", args.tail.is_some()), ("--order", args.order.is_some()), ("--control", args.control)]);
+    let starts = first_given(&[("-o", !args.offset.is_empty()), ("--tail", args.tail.is_some())]);
+    let conflicts = [
+        ("--backlog", args.backlog.as_ref().and(joins), "it reads without joining a group"),
+        ("--backlog", args.backlog.as_ref().and(starts), "both set the start offset"),
+        ("--last-per-key", joins.filter(|_| args.last_per_key), "it must read all records of a partition, and commits nothing"),
+        ("--last-per-key", reorders.filter(|_| args.last_per_key), "it prints one record per key, in offset order"),
+    ];
+    if let Some((flag, other, reason)) = conflicts.into_iter().find_map(|(flag, other, reason)| Some((flag, other?, reason))) {
+        return Err(Failure::usage(format!("cannot use {flag} with {other}: {reason}")));
     }
     let group_flag = first_given(&[("--instance-id", args.instance_id.is_some()), ("--protocol", args.protocol.is_some())]);
     if let (Some(flag), None) = (group_flag, &args.group) {

@@ -4,6 +4,7 @@
 //! the range ends in a transaction marker or a compacted gap.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use klog::client::{ClientError, Cluster, Isolation, Position};
@@ -12,6 +13,7 @@ use klog::toolkit::offsets::{self, Watermarks};
 use klog::toolkit::time_range;
 use klog::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
 
+use super::backlog::Backlog;
 use super::options::Options;
 use super::{partitions, start_offset};
 use crate::output::Output;
@@ -51,7 +53,7 @@ pub struct Plan {
 
 impl Plan {
     /// Fetches the watermarks that the flags require and resolves the range of each partition.
-    pub fn new(session: &Session, options: &Options, topics: &[TopicName], out: Output) -> anyhow::Result<Plan> {
+    pub fn new(session: &Session, options: &Options, topics: &[TopicName], backlog: Option<&Backlog>, out: Output) -> anyhow::Result<Plan> {
         let tps = partitions(session, options, topics)?;
         let in_group = options.group.is_some();
         let config = &session.client.config().consumer;
@@ -109,7 +111,7 @@ impl Plan {
                 plan.errors.push(error);
             }
             if let Some(to) = options.range.to {
-                plan.resolve_ends(session, options, from, to, &ends, out)?;
+                plan.resolve_ends(session, options, from..to, &ends, backlog, out)?;
                 if is_fixed(to) && !plan.awaits_ends && ends.holds_back(&log_ends) {
                     // If the time resolves to a marker, the records behind the open transaction may still be in the range.
                     let wanted =
@@ -140,9 +142,9 @@ impl Plan {
         &mut self,
         session: &Session,
         options: &Options,
-        from: OffsetExpr,
-        to: OffsetExpr,
+        Range { start: from, end: to }: Range<OffsetExpr>,
         ends: &Watermarks,
+        backlog: Option<&Backlog>,
         out: Output,
     ) -> anyhow::Result<()> {
         let mut end_offsets: BTreeMap<TopicPartition, Offset> = match to {
@@ -158,7 +160,10 @@ impl Plan {
         }
         if self.has_assignment {
             // Partitions with an empty range are not fetched.
-            let starts: BTreeMap<TopicPartition, Offset> = session.resolve_offsets(from, ends)?.into_iter().collect();
+            let starts: BTreeMap<TopicPartition, Offset> = match backlog {
+                Some(backlog) => backlog.starts(session, ends)?,
+                None => session.resolve_offsets(from, ends)?.into_iter().collect(),
+            };
             let mut total = 0;
             for (tp, end) in &end_offsets {
                 let start = starts.get(tp).copied().unwrap_or_default();

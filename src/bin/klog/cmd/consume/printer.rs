@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use klog::client::{ConsumerRecord, Fetched, GROUPS_TOPIC, TRANSACTIONS_TOPIC, TimestampType};
+use klog::client::{ConsumerRecord, Fetched, GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use klog::toolkit::format::csv_output::CsvWriter;
 use klog::toolkit::format::internal::DecodedRecord;
 use klog::toolkit::format::jq::JqFilter;
 use klog::toolkit::format::jsonl::{self, Embed};
 use klog::toolkit::format::offset_expr::OffsetExpr;
-use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
+use klog::toolkit::format::record::{HeaderView, RecordView};
 use klog::toolkit::format::terminal::Rendering;
 use klog::toolkit::time_range::TimeFilter;
-use klog::types::{Offset, TopicPartition};
+use klog::types::TopicPartition;
 
 use super::decoding::RecordDecoder;
 use super::options::{Layout, Options};
@@ -186,7 +186,7 @@ impl<'a> Printer<'a> {
                 let Some(mut decoder) = self.decoder.take_if(|_| !internal && !view.batch.control) else {
                     return Ok(f(self, &view, embed, None));
                 };
-                let result = decoder.decode(&view, embed).map(|(view, embed)| f(self, &view, embed, None));
+                let result = decoder.decode(&view, embed, |view, embed| f(self, view, embed, None));
                 self.decoder = Some(decoder);
                 result
             }
@@ -198,20 +198,7 @@ impl<'a> Printer<'a> {
     }
 
     fn with_view<T>(&mut self, fetched: &Fetched, record: &ConsumerRecord<'_>, f: impl FnOnce(&mut Self, &RecordView<'_>) -> T) -> T {
-        let headers: Vec<HeaderView<'_>> = record.headers.map(|header| HeaderView { name: header.key, value: header.value }).collect();
-        let view = RecordView {
-            topic: fetched.tp().topic.as_str(),
-            partition: fetched.tp().partition.get(),
-            offset: record.offset.get(),
-            timestamp: record.timestamp.map_or(-1, |time| time.0),
-            batch: batch_metadata(record),
-            key: record.key,
-            value: record.value,
-            headers: &headers,
-            marks: log_offsets(fetched),
-            index: 0,
-        };
-        f(self, &view)
+        f(self, &RecordView::of(fetched, record, &HeaderView::all(record)))
     }
 }
 
@@ -239,24 +226,4 @@ fn write_plain(
         [byte] => buffer.push(*byte),
         longer => buffer.extend_from_slice(longer),
     }
-}
-
-pub fn batch_metadata(record: &ConsumerRecord<'_>) -> BatchMetadata {
-    let batch = record.batch;
-    BatchMetadata {
-        log_append_time: batch.timestamp_type == TimestampType::LogAppendTime,
-        leader_epoch: batch.leader_epoch.map_or(-1, |epoch| epoch.get()),
-        producer_id: batch.producer.map_or(-1, |(id, _)| id.get()),
-        producer_epoch: batch.producer.map_or(-1, |(_, epoch)| epoch.get()),
-        compression: batch.compression.name(),
-        transactional: batch.transactional,
-        control: batch.control,
-    }
-}
-
-/// Returns the partition's watermarks at the time of the fetch.
-pub fn log_offsets(fetched: &Fetched) -> LogOffsets {
-    let marks = fetched.partition_offsets();
-    let at = |offset: Option<Offset>| offset.map_or(-1, |offset| offset.get());
-    LogOffsets { log_start: at(marks.log_start), last_stable: at(marks.last_stable), high_watermark: at(marks.high_watermark) }
 }

@@ -1,6 +1,6 @@
 //! `klog group describe`.
 
-use std::io;
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use klog::client::{GroupKind, GroupMember};
@@ -38,7 +38,8 @@ pub fn command() -> Subcommand {
     Subcommand::new("describe", "Show members, assignments, committed offsets and lag", run)
         .details(
             "Lag is the last stable offset minus the committed offset. It includes transaction markers, aborted records and records \
-             removed by compaction. Unknown lag is shown as '-', as for an offset past the end of the log.\n\n\
+             removed by compaction. Unknown lag is shown as '-', as for an offset past the end of the log. On a terminal, a \
+             last table sums the lag by topic and by group; --json has these sums as 'topics' and 'lag'.\n\n\
              For a share group, COMMITTED is the start offset, and lag counts the offsets that are not yet accepted or archived.",
         )
         .examples(&[("klog group describe billing --watch", "Watch the lag")])
@@ -90,6 +91,10 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
     let outcome = report.finish();
     if !out.json {
         show_members(&found, out)?;
+        // Scripts count and sum the rows of piped output.
+        if io::stdout().is_terminal() {
+            show_totals(&found, &lags, out)?;
+        }
     }
     outcome
 }
@@ -128,14 +133,30 @@ fn add_rows(report: &mut Report, group: &GroupState, lags: &LagSnapshot, json: b
             })
         };
         let (info, lag) = (&group.info, group.total_lag(lags));
+        let topics = group.topic_lags(lags).into_iter();
+        let topics = topics.map(|(topic, lag)| json!({ "topic": topic.as_str(), "lag": lag.value(), "uncounted": lag.uncounted }));
         let object = json!({
             "group": info.group, "state": info.state, "type": info.kind.as_str(), "protocol": info.protocol,
             "protocol_type": info.protocol_type, "coordinator": info.coordinator.get(), "lag": lag.value(), "uncounted": lag.uncounted,
-            "partitions": objects,
+            "topics": topics.collect::<Vec<_>>(), "partitions": objects,
             "members": info.members_count().map(|_| info.members.iter().map(member).collect::<Vec<_>>()),
         });
         report.add(Vec::new(), object);
     }
+}
+
+fn show_totals(groups: &[GroupState], lags: &LagSnapshot, out: Output) -> io::Result<()> {
+    let mut rows = Vec::new();
+    for group in groups {
+        let topics = group.topic_lags(lags).into_iter().map(|(topic, lag)| (topic.to_string(), lag));
+        let sums = topics.chain([("(total)".to_owned(), group.total_lag(lags))]);
+        rows.extend(sums.map(|(name, lag)| vec![group.info.group.clone(), name, or_dash(lag.value())]));
+    }
+    if rows.is_empty() {
+        return Ok(());
+    }
+    out.line("")?;
+    out.table(&["group", "topic", "lag"], &rows)
 }
 
 fn show_members(groups: &[GroupState], out: Output) -> anyhow::Result<()> {

@@ -55,6 +55,8 @@ pub struct Sink<'a> {
     /// The pending output of `-T`.
     tee_buffer: Vec<u8>,
     has_shown_partition_hint: bool,
+    /// Whether to compare the partitions in the input with those of the keys. False after the first warning.
+    checks_key_partitions: bool,
     reports_timestamps: bool,
     /// The timestamps that are old enough to check against retention. Empty with `-q`, and after the first notice.
     retention_check_range: Range<WallMs>,
@@ -119,6 +121,7 @@ impl<'a> Sink<'a> {
             stdout,
             tee_buffer: Vec::new(),
             has_shown_partition_hint: false,
+            checks_key_partitions: options.partition.is_none(),
             reports_timestamps: options.report.as_ref().is_some_and(OutputFormat::shows_time),
             retention_check_range: WallMs(0)..WallMs(if out.quiet { 0 } else { now_ms() - RETENTION_CHECK_AGE_MS }),
             retention: RetentionCheck::default(),
@@ -238,6 +241,18 @@ impl<'a> Sink<'a> {
                 pushed => break pushed,
             }
         };
+        if self.checks_key_partitions
+            && let (Ok(_), Some(kept), Some(key)) = (&pushed, partition, record.key)
+            && let Some(of_key) = self.session.client.config().producer.partitioner.partition_of_key(key, writer.partitions_count())
+            && of_key != kept
+        {
+            self.checks_key_partitions = false;
+            self.out.warn(format!(
+                "record {number} keeps partition {kept} from the input, but its key maps to {}-{of_key}; to partition all records by \
+                 key, use --partitioner murmur2",
+                writer.topic()
+            ));
+        }
         match pushed {
             Ok(_) => self.tracker.count_sent(),
             Err(PushError::NoPartition { tp, partitions_count }) if self.options.partition.is_some() && self.options.topic.is_some() => {

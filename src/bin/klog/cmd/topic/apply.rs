@@ -11,6 +11,7 @@ use klog::client::{
 use klog::cluster::{Topic, declared_topics};
 use klog::config::Scope as ConfigScope;
 use klog::toolkit::reassignment::{self, ReplicaChange};
+use klog::toolkit::redrive::LEDGER_PREFIX;
 use klog::toolkit::topic_config::{may_retain_less, policy_of, retains_less, values_equal};
 use klog::types::{TopicName, TopicNameError};
 use serde_json::{Value, json};
@@ -211,7 +212,8 @@ fn plan(declared: &Declared, cluster: &Cluster, configs: &BTreeMap<String, Vec<C
         }
     }
     if prune {
-        let is_prunable = |topic: &TopicInfo| !topic.internal && topic.name.as_str() != SCHEMAS_TOPIC;
+        let is_prunable =
+            |topic: &TopicInfo| !topic.internal && topic.name.as_str() != SCHEMAS_TOPIC && !topic.name.as_str().starts_with(LEDGER_PREFIX);
         let extra = cluster.topics.values().filter(|topic| is_prunable(topic) && !declared.contains_key(&topic.name));
         steps.extend(extra.map(|topic| Step::Delete { topic: topic.name.clone() }));
     }

@@ -12,11 +12,14 @@ use klog::toolkit::copy::{
     CLIENT_PROPERTIES, Copier, CopyOutcome, Route, check_checkpoint_group, check_schema_conflicts, require_acks, source_truncated,
     target_deleted, target_truncated,
 };
+use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
 use klog::toolkit::offsets::{self, Watermarks};
+use klog::toolkit::time_range;
 use klog::toolkit::topic_config::{lower_limits, new_topic_like, policy_of, try_describe, value_in};
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde_json::json;
 
+use super::filter::{Filter, FilterArgs};
 use super::reassignments::Reassignments;
 use crate::args::{self, KeyValue};
 use crate::cmd::config_entry::note_ineffective_topic_configs;
@@ -69,6 +72,8 @@ struct CopyArgs {
     /// A later run with the same ID resumes where this one stopped.
     #[arg(long, value_name = "ID", value_parser = args::transactional_id)]
     txn: Option<String>,
+    #[command(flatten)]
+    filter: FilterArgs,
 }
 
 pub fn command() -> Subcommand {
@@ -79,13 +84,14 @@ pub fn command() -> Subcommand {
              which it can inherit from the source, overwrites timestamps; use -c message.timestamp.type=CreateTime to keep them.\n\n\
              With --txn, each record is copied exactly once, even if the copy is stopped, killed or repeated. The source offsets are \
              committed to a group named ID in the same transactions as the records. By default they expire a week after the last run \
-             (offsets.retention.minutes). Use a different ID for each target.\n\n\
+             (offsets.retention.minutes). Use a different ID for each target. A later run must repeat the same -o, --grep, --jq and -s.\n\n\
              The copy fails if the source lost records in an unclean leader election, even if the source has since grown past the \
              committed offset. It cannot detect a second unclean election that restores an older, longer log.",
         )
         .examples(&[
             ("klog topic copy orders orders-test -p 12", "Copy the records to a new topic with 12 partitions"),
             ("klog topic copy orders archive --txn archiver", "Copy exactly once; a later run copies only new records"),
+            ("klog topic copy orders large --jq '.value.total > 100'", "Copy only the records that match"),
         ])
         .acls(COPY_ACLS)
         .topic_acl_note(COPY_ACL_NOTE)
@@ -101,15 +107,13 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         return Err(Failure::usage("cannot copy a topic to itself").into());
     }
 
-    let mut config = session::config_with(ctx, CommandProperties { defaults: &[], required: CLIENT_PROPERTIES })?;
-    // Partition by key, so that the records of a key stay in order. A profile may still choose the hash function.
-    let is_explicit = ctx.connection.property("partitioner").is_some();
-    if !is_explicit && matches!(config.client.producer.partitioner, Partitioner::Random | Partitioner::Sticky) {
-        config.client.producer.partitioner = Partitioner::Murmur2;
+    let filter = Filter::new(&args.filter, ctx)?;
+    if txn.is_some() && filter.has_relative_time {
+        let failure = Failure::usage("cannot use a relative time with --txn: a later run would select different records");
+        return Err(failure.hint("write the time as a date, such as -o @2026-01-31T12:00").into());
     }
-    let session = Session::open_parallel(config)?;
-    require_acks(session.endpoint())?;
-    session.prefer_current();
+
+    let session = connect(ctx)?;
     let source = session.block_on(session.client.refresh_topic(&from, false))?;
     let tps = session.partitions(from.as_str(), None)?;
     let as_of = session.client.cluster();
@@ -123,7 +127,9 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     // Checkpoints of earlier runs matter only if the target still exists.
     let earlier = txn.filter(|_| existing.is_some());
     let checkpoints = fetch_checkpoints(&session, earlier)?;
-    let resumes = matching_checkpoints(&checkpoints, &session, &to).keys().any(|tp| tp.topic == from);
+    let matching = matching_checkpoints(&checkpoints, &session, &to);
+    check_filter(&matching, &from, filter.hash)?;
+    let resumes = matching.keys().any(|tp| tp.topic == from);
     if let (Some(id), Some(other), false) = (earlier, other_target(&checkpoints, &from, &to), resumes) {
         let message =
             format!("cannot resume copying into existing topic '{to}': transactional id '{id}' tracks the copy of {from} to {other}");
@@ -201,6 +207,8 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     if earlier_count > 0 && keeps_partitions != (earlier_count == target_partitions) {
         out.warn(format!("{from} has gained partitions since the last run: a key may now map to a different partition of {to}"));
     }
+    check_filter(&before, &from, filter.hash)?;
+    copier.filter_hash = filter.hash;
     let isolation: Isolation = session.client.config().consumer.isolation;
     let ends = session.watermarks_at(&tps, isolation)?.require_all()?;
     ends.warn_open_transactions(written.end_offsets(), "copied", &out);
@@ -213,8 +221,11 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         offsets::warn_skipped(&out, tp, committed.offset..start, None);
     }
     let offset_maps = txn.map_or(Ok(BTreeMap::new()), |id| offset_maps_of(&session, id, &before, &to))?;
+    // A start that is relative to the log applies only to the first run. Later it would skip records.
+    let start = filter.range.from.filter(|start| earlier_count == 0 || matches!(start, OffsetExpr::At(_) | OffsetExpr::Time(_)));
+    let ranges = session.block_on(time_range::resolve(&session.client, OffsetRange { from: start, ..filter.range }, &ends, &out))?;
     let begin = |tp: &TopicPartition, start: Offset| before.get(tp).map_or(start, |committed| committed.offset.max(start));
-    let range = |tp: &TopicPartition| ends.of(tp).map(|(start, end)| (begin(tp, start), end));
+    let range = |tp: &TopicPartition| ranges.get(tp).map(|range| (begin(tp, range.start), begin(tp, range.end)));
     let total: i64 = tps.iter().filter_map(range).map(|(start, end)| (end - start).get()).sum();
     let epoch = |tp: &TopicPartition, at: Offset| before.get(tp).filter(|committed| committed.offset == at)?.epoch;
     let assignment = |tp: &TopicPartition| range(tp).map(|(at, end)| (tp.clone(), Position::resumed(at, epoch(tp, at)), Some(end)));
@@ -231,8 +242,9 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         warn_lower_retention(&session, &source, (&to, target_partitions), &explicit, out);
     }
     let start_time = Instant::now();
-    let mut progress = out.progress("copied", u64::try_from(total).ok(), Unit::Records);
-    let outcome = copier.run_until(&mut shutdown.token, None, |stored| progress.set(stored));
+    let mut predicate = filter.predicate();
+    let mut progress = out.progress("copied", u64::try_from(total).ok().filter(|_| predicate.is_none()), Unit::Records);
+    let outcome = copier.run_until(&mut shutdown.token, None, predicate.as_deref_mut(), |stored| progress.set(stored));
     let outcome = match outcome.and_then(|outcome| copier.checkpoint().map(|_| outcome)) {
         Ok(outcome) => outcome,
         Err(error) => {
@@ -257,6 +269,30 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         if txn.is_some() { failure.hint("run the same command again to resume") } else { failure }
     });
     print_summary(&from, &to, [copier.stored(), copier.bytes], start_time.elapsed().as_secs_f64(), interrupted, out)
+}
+
+/// Connects with the client properties for copying records.
+pub(super) fn connect(ctx: &Context) -> anyhow::Result<Session> {
+    let mut config = session::config_with(ctx, CommandProperties { defaults: &[], required: CLIENT_PROPERTIES })?;
+    // Partition by key, so that the records of a key stay in order. A profile may still choose the hash function.
+    let is_explicit = ctx.connection.property("partitioner").is_some();
+    if !is_explicit && matches!(config.client.producer.partitioner, Partitioner::Random | Partitioner::Sticky) {
+        config.client.producer.partitioner = Partitioner::Murmur2;
+    }
+    let session = Session::open_parallel(config)?;
+    require_acks(session.endpoint())?;
+    session.prefer_current();
+    Ok(session)
+}
+
+/// Fails if earlier runs used another filter. The checkpoints are already past the records that it left out.
+fn check_filter(checkpoints: &Checkpoints, from: &TopicName, hash: Option<u64>) -> Result<(), Failure> {
+    let mut own = checkpoints.iter().filter(|(tp, _)| tp.topic == *from).filter_map(|(_, at)| CopyCheckpoint::decode(&at.metadata));
+    if own.all(|checkpoint| checkpoint.filter_hash == hash) {
+        return Ok(());
+    }
+    let message = format!("cannot resume the copy of {from}: earlier runs with this transactional id used a different filter");
+    Err(Failure::failed("filter_changed", message).hint("repeat their -o, --grep, --jq and -s, or start a new copy with another --txn"))
 }
 
 /// Warns about configs with which the target retains less than the source, unless the user set them. `count` is the target's partition

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use klog::client::{ClientError, ConfigEntry, ConfigResource, ConfigSource, Isolation, ListedOffset, OffsetSpec, PartitionInfo, TopicInfo};
+use klog::toolkit::groups::{self, TopicReader};
 use klog::types::TopicPartition;
 use serde_json::{Value, json};
 
@@ -33,6 +34,11 @@ struct DescribeArgs {
     /// Fails if the cluster has no controller, because the brokers then cannot tell which nodes are down.
     #[arg(long, value_name = "STATE")]
     health: Option<Health>,
+    /// Also list the groups that read each topic, with their lag
+    ///
+    /// A group reads a topic if it has a committed offset, an assigned partition or a subscription there.
+    #[arg(long)]
+    groups: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -46,7 +52,7 @@ pub fn command() -> Subcommand {
     Subcommand::new("describe", "Show partitions, leaders, replicas, ISR, offsets and configs", run)
         .details("Configs that have Kafka's default value are shown only with -v.")
         .examples(&[("klog topic describe --health under-replicated", "Show the under-replicated partitions of all topics")])
-        .acls(&[(Resource::Topic, "describe describe-configs"), (Resource::Cluster, "describe")])
+        .acls(&[(Resource::Topic, "describe describe-configs"), (Resource::Group, "describe"), (Resource::Cluster, "describe")])
 }
 
 fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -104,13 +110,19 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
             report.add(row, Value::Null);
         }
     }
+    let shown = topics.iter().filter(|topic| health.is_none() || objects.contains_key(topic.name.as_str()));
+    let names: Vec<_> = shown.clone().map(|topic| topic.name.clone()).collect();
+    let readers = args.groups.then(|| session.block_on(groups::readers(&session.client, &names, &out))).transpose()?;
     if out.json {
-        for topic in topics.iter().filter(|topic| health.is_none() || objects.contains_key(topic.name.as_str())) {
+        for topic in shown {
             let entries = configs.get(topic.name.as_str()).map(|entries| entries.iter().map(config_json).collect::<Vec<_>>());
-            let object = json!({
+            let mut object = json!({
                 "name": topic.name.as_str(), "id": topic.id.map(|id| id.to_string()), "internal": topic.internal,
                 "partitions": objects.get(topic.name.as_str()), "configs": entries,
             });
+            if let Some(readers) = &readers {
+                object["groups"] = readers.iter().filter(|reader| reader.topic == topic.name).map(reader_json).collect();
+            }
             report.add(Vec::new(), object);
         }
     }
@@ -129,7 +141,23 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
     if !out.json && health.is_none() {
         show_configs(&topics, &configs, out)?;
     }
+    if let Some(readers) = readers.filter(|_| !out.json && !names.is_empty()) {
+        out.line("")?;
+        out.table(&["topic", "group", "state", "type", "members", "lag"], &readers.iter().map(reader_row).collect::<Vec<_>>())?;
+    }
     outcome
+}
+
+fn reader_row(TopicReader { topic, info, lag }: &TopicReader) -> Vec<String> {
+    let (members, kind) = (or_dash(info.members_count()), info.kind.as_str().to_owned());
+    vec![topic.to_string(), info.group.clone(), info.state.clone(), kind, members, or_dash(lag.value())]
+}
+
+fn reader_json(TopicReader { info, lag, .. }: &TopicReader) -> Value {
+    json!({
+        "group": info.group, "state": info.state, "type": info.kind.as_str(), "members": info.members_count(), "lag": lag.value(),
+        "uncounted": lag.uncounted,
+    })
 }
 
 async fn offsets(session: &Session, tps: &[TopicPartition], spec: OffsetSpec, isolation: Isolation) -> Result<Offsets, ClientError> {

@@ -1,0 +1,69 @@
+//! `--backlog GROUP`: starts at a group's committed offsets, without joining the group.
+
+use std::collections::BTreeMap;
+
+use klog::client::{ErrorCode, GroupKind, Topics};
+use klog::toolkit::groups::GroupState;
+use klog::toolkit::offsets::{self, Watermarks};
+use klog::types::{Offset, TopicName, TopicPartition};
+
+use crate::error::Failure;
+use crate::output::report::count_of;
+use crate::session::Session;
+
+/// The group whose unread records are printed.
+pub struct Backlog(GroupState);
+
+impl Backlog {
+    pub fn fetch(session: &Session, group: &str) -> anyhow::Result<Backlog> {
+        let state = session.block_on(GroupState::fetch(&session.client.admin(), group))?;
+        if !state.exists() {
+            return Err(crate::cmd::group::unknown(group).into());
+        }
+        if state.info.kind == GroupKind::Share {
+            session.out.info(format!("'{group}' is a share group, which may have completed some records after its start offsets"));
+        }
+        Ok(Backlog(state))
+    }
+
+    /// Returns the existing topics in which the group has offsets or assigned partitions.
+    pub fn topics(&self, session: &Session) -> anyhow::Result<Vec<TopicName>> {
+        let mut topics: Vec<TopicName> = self.0.partitions().into_iter().map(|tp| tp.topic).collect();
+        topics.dedup();
+        if topics.is_empty() {
+            let failure = Failure::failed("unknown_topic", format!("group '{}' has no offsets and no assignment", self.0.info.group));
+            return Err(failure.hint("name the topics to read").into());
+        }
+        let cluster = session.block_on(session.client.metadata(Topics::Named(&topics)))?;
+        topics.retain(|topic| cluster.failed.get(topic.as_str()) != Some(&ErrorCode::UnknownTopicOrPartition));
+        Ok(topics)
+    }
+
+    /// Returns the start of each partition: the committed offset, or else the log start offset.
+    pub fn starts(&self, session: &Session, watermarks: &Watermarks) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+        let (group, out) = (&self.0.info.group, session.out);
+        let (mut starts, mut uncommitted, mut ahead) = (BTreeMap::new(), 0, Vec::new());
+        for tp in watermarks.partitions() {
+            let (log_start, end) = watermarks.of(tp).unwrap_or_default();
+            let committed = self.0.committed.get(tp).map(|committed| committed.offset);
+            let start = committed.unwrap_or(log_start);
+            uncommitted += u64::from(committed.is_none() && log_start < end);
+            offsets::warn_skipped(&out, tp, start..log_start, None);
+            ahead.extend((start > end).then(|| tp.clone()));
+            starts.insert(tp.clone(), start.max(log_start));
+        }
+        // A group that uses `read_uncommitted` may be past the last stable offset, but not past the high watermark.
+        for (tp, end) in session.watermarks(&ahead)?.end_offsets() {
+            if let Some(start) = starts.get(&tp).filter(|start| **start > end) {
+                out.warn(format!("the backlog in {tp} is unknown: offset {start} of group '{group}' is past the end of the log at {end}"));
+            }
+        }
+        if uncommitted > 0 {
+            out.info(format!(
+                "group '{group}' has no committed offset in {}; reading from the start there",
+                count_of(uncommitted, "partition")
+            ));
+        }
+        Ok(starts)
+    }
+}

@@ -1,0 +1,233 @@
+//! `--last-per-key`: prints the current value of each key in two passes, so that no value has to stay in memory.
+//!
+//! The first pass finds each key's last offset, and the second prints the records at those offsets.
+//!
+//! Race: a producer overwrites a key past the end offset, and compaction removes the old record before a pass reaches it. A fixed end
+//! would then omit a live key. The new record precedes the end offset in any later fetch response, so a fetch with a gap in its offsets
+//! moves the end there. The second pass prints such a new record for each selected record that has vanished.
+
+use std::ops::ControlFlow;
+use std::time::Instant;
+
+use klog::client::{ClientError, ConsumerRecord, Fetched, Position};
+use klog::toolkit::format::offset_expr::OffsetExpr;
+use klog::toolkit::offsets;
+use klog::toolkit::range_reader::{RangeEvent, RangeReader, Ranges};
+use klog::types::{Offset, TopicPartition};
+
+use super::key_offsets::KeyOffsets;
+use super::options::Options;
+use super::plan::Plan;
+use super::stdout::FlushUntil;
+use super::{Interrupted, Outcome, Reader};
+use crate::error::Failure;
+use crate::output::report::count_of;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    Select,
+    Print,
+}
+
+/// The state of one partition.
+struct Partition {
+    tp: TopicPartition,
+    /// The current pass has read up to here.
+    position: Offset,
+    end: Offset,
+    /// Whether `end` may move. An explicit end asks for the state at that point, so later records do not count.
+    follows_compaction: bool,
+    keys: KeyOffsets,
+    null_keys: u64,
+    /// Where the first pass ended.
+    selected_end: Offset,
+    /// The selected offsets, in ascending order, and how many of them the second pass has passed.
+    selected: Vec<Offset>,
+    passed: usize,
+    /// The passed offsets whose record had vanished, in ascending order, each with whether a newer record has replaced it.
+    vanished: Vec<(Offset, bool)>,
+    replaced: usize,
+}
+
+impl Partition {
+    /// Runs the first pass over one fetch.
+    fn select(&mut self, fetched: &Fetched, options: &Options) -> anyhow::Result<()> {
+        let (mut count, limit) = (0, self.limit(fetched));
+        let _ = fetched.for_each(|record| {
+            if record.offset >= limit {
+                return ControlFlow::Break(());
+            }
+            count += 1;
+            match record.key {
+                _ if !self.follows_compaction && options.times.has_ended(record.timestamp.map_or(-1, |time| time.0)) => {}
+                Some(key) => self.keys.set(key, record.value.and(Some(record.offset))),
+                None => self.null_keys += 1,
+            }
+            ControlFlow::Continue(())
+        })?;
+        self.advance(fetched, count < (limit - self.position).get());
+        Ok(())
+    }
+
+    /// Returns the offset before which the records of a fetch count.
+    fn limit(&self, fetched: &Fetched) -> Offset {
+        if self.follows_compaction { fetched.next_offset() } else { fetched.next_offset().min(self.end) }
+    }
+
+    fn advance(&mut self, fetched: &Fetched, misses_records: bool) {
+        self.position = self.limit(fetched);
+        if self.follows_compaction && misses_records {
+            self.end = self.end.max(fetched.end().unwrap_or_default());
+        }
+    }
+
+    fn start_printing(&mut self) {
+        self.selected = self.keys.offsets();
+        self.selected_end = self.position;
+        self.end = self.selected.last().map_or(Offset::ZERO, |last| last.next());
+        self.position = self.selected.first().copied().unwrap_or_default();
+    }
+
+    /// Returns whether the second pass prints the record.
+    fn takes(&mut self, record: &ConsumerRecord<'_>) -> bool {
+        self.pass_before(record.offset);
+        if self.selected.get(self.passed) == Some(&record.offset) {
+            self.passed += 1;
+            return true;
+        }
+        if self.replaced == self.vanished.len() || record.offset < self.selected_end {
+            return false;
+        }
+        let old = record.key.and_then(|key| self.keys.get(key));
+        let Some(index) = old.and_then(|old| self.vanished.binary_search(&(old, false)).ok()) else { return false };
+        self.vanished[index].1 = true;
+        self.replaced += 1;
+        record.value.is_some()
+    }
+
+    /// Marks the remaining selected offsets before `offset` as vanished.
+    fn pass_before(&mut self, offset: Offset) {
+        while let Some(&next) = self.selected.get(self.passed)
+            && next < offset
+        {
+            self.vanished.push((next, false));
+            self.passed += 1;
+        }
+    }
+}
+
+impl Reader<'_> {
+    pub(super) async fn last_per_key(&mut self, plan: &Plan, options: &Options) -> anyhow::Result<Outcome> {
+        let partition = |(tp, start): (TopicPartition, Position)| Partition {
+            position: start.offset().unwrap_or_default(),
+            end: plan.end(&tp).unwrap_or_default(),
+            follows_compaction: options.range.to == Some(OffsetExpr::End),
+            tp,
+            keys: KeyOffsets::new(),
+            null_keys: 0,
+            selected_end: Offset::ZERO,
+            selected: Vec::new(),
+            passed: 0,
+            vanished: Vec::new(),
+            replaced: 0,
+        };
+        let mut partitions: Vec<Partition> = plan.positions().into_iter().map(partition).collect();
+        let _ = self.run_pass(Pass::Select, &mut partitions, plan, options).await?;
+        partitions.iter_mut().for_each(Partition::start_printing);
+        let is_complete = self.run_pass(Pass::Print, &mut partitions, plan, options).await?.is_continue();
+        self.flush_stdout(FlushUntil::Written)?;
+        for partition in partitions.iter_mut().filter(|partition| is_complete && !partition.follows_compaction) {
+            partition.pass_before(partition.end);
+            if !partition.vanished.is_empty() {
+                let count = count_of(partition.vanished.len() as u64, "record");
+                self.out.warn(format!("{}: compaction or retention removed {count} of the result during the run", partition.tp));
+            }
+        }
+        let null_keys: u64 = partitions.iter().map(|partition| partition.null_keys).sum();
+        if null_keys > 0 {
+            self.out.info(format!("skipped {} without a key", count_of(null_keys, "record")));
+        }
+        Ok(self.outcome())
+    }
+
+    /// Reads all partitions, which are sorted, to their ends. Breaks if `-c` is reached.
+    async fn run_pass(
+        &mut self,
+        pass: Pass,
+        partitions: &mut [Partition],
+        plan: &Plan,
+        options: &Options,
+    ) -> anyhow::Result<ControlFlow<()>> {
+        let truncated = |tp: &TopicPartition| {
+            Failure::failed("source_cut", format!("{tp} was truncated while it was read")).hint("run the command again")
+        };
+        // Each round reads up to the ends that the previous round left.
+        loop {
+            let open = partitions.iter().filter(|partition| partition.position < partition.end);
+            let ranges: Ranges = open.map(|partition| (partition.tp.clone(), partition.position..partition.end)).collect();
+            if ranges.is_empty() {
+                return Ok(ControlFlow::Continue(()));
+            }
+            if let Some(tp) = ranges.keys().find(|tp| plan.is_remade(&self.consumer.client().cluster(), &tp.topic)) {
+                return Err(ClientError::Remade { tp: tp.clone() }.into());
+            }
+            let mut reader = RangeReader::start(&mut self.consumer, ranges.clone()).await?;
+            let mut last_fetch = Instant::now();
+            while !reader.is_done() {
+                let event = tokio::select! {
+                    event = reader.next(&mut self.consumer, &self.out) => event?,
+                    () = self.shutdown.wait() => return Err(Interrupted.into()),
+                };
+                let fetched = match event {
+                    Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => return Err(truncated(fetched.tp()).into()),
+                    Some(RangeEvent::Records { fetched, .. }) => fetched,
+                    Some(RangeEvent::Truncated { tp, .. }) => return Err(truncated(&tp).into()),
+                    Some(RangeEvent::Failed { error, .. }) => return Err(error.into()),
+                    None if options.timeout.is_some_and(|timeout| last_fetch.elapsed() >= timeout) => {
+                        return Err(Failure::failed("timeout", "timed out before the end (--timeout)").into());
+                    }
+                    None => continue,
+                };
+                let Ok(index) = partitions.binary_search_by(|partition| partition.tp.cmp(fetched.tp())) else { continue };
+                let partition = &mut partitions[index];
+                offsets::warn_discontinuity(&self.out, &fetched, Some(partition.end));
+                if pass == Pass::Select {
+                    partition.select(&fetched, options)?;
+                } else if self.print_selected(partition, &fetched, options.count)?.is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
+                last_fetch = Instant::now();
+            }
+            // A range can also end without a fetch, after retention has moved the position.
+            for partition in partitions.iter_mut() {
+                partition.position = partition.position.max(ranges.get(&partition.tp).map_or(Offset::ZERO, |range| range.end));
+            }
+        }
+    }
+
+    /// Runs the second pass over one fetch. Breaks if `-c` is reached.
+    fn print_selected(&mut self, partition: &mut Partition, fetched: &Fetched, count: Option<u64>) -> anyhow::Result<ControlFlow<()>> {
+        let (index, limit) = (self.stdout.index(fetched.tp()), partition.limit(fetched));
+        let is_wanted =
+            partition.replaced < partition.vanished.len() || partition.selected.get(partition.passed).is_some_and(|next| *next < limit);
+        if is_wanted {
+            let flow = fetched.for_each(|record| {
+                if record.offset >= limit || !partition.takes(record) || !self.printer.print(self.stdout.buffer(), fetched, record) {
+                    return ControlFlow::Continue(());
+                }
+                let stop = self.finish_record(fetched.tp(), index, record.offset.next(), count);
+                stop.transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
+            })?;
+            if flow.break_value().transpose()?.is_some() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        partition.pass_before(limit);
+        let is_waiting = partition.replaced < partition.vanished.len();
+        partition.advance(fetched, is_waiting);
+        if !is_waiting && partition.passed == partition.selected.len() {
+            partition.end = partition.position;
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}

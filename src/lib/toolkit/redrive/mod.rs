@@ -1,0 +1,174 @@
+//! Sends dead letters back to the topics that they came from, each at most once.
+//!
+//! [`Redrive::plan`] reads the dead-letter topic, applies the filter and checks every selected record, without writing anything.
+//! [`Redrive::send`] reads the selected offsets again and sends them in transactions, together with the updates of the ledger.
+
+mod headers;
+mod ledger;
+mod originals;
+mod plan;
+mod send;
+
+use std::ops::ControlFlow;
+
+use super::format::offset_expr::OffsetRange;
+use super::format::text::excerpt;
+use super::range_reader::{RangeEvent, RangeReader, Ranges};
+use super::{Endpoint, Reporter, ToolError, ToolErrorKind, offsets};
+use crate::client::{Consumer, ConsumerRecord, Fetched, TopicInfo};
+use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
+use headers::ErrorHeaders;
+pub use headers::{binary_number, is_dead_letter};
+pub use ledger::LEDGER_PREFIX;
+use ledger::OffsetSet;
+
+/// Which dead letters to send, and where.
+#[derive(Clone, Debug)]
+pub struct RedriveParams {
+    /// The dead-letter topic.
+    pub topic: TopicName,
+    /// The target of all records. `None` sends each to the topic in its headers.
+    pub to: Option<TopicName>,
+    /// The offsets or times to read.
+    pub range: OffsetRange,
+    /// The [`Redrive::ends`] of an earlier plan. Later records are then left out.
+    pub ends: Option<Vec<Offset>>,
+    /// Whether to include the records that earlier runs have sent.
+    pub again: bool,
+}
+
+/// A checked selection of dead letters. The client must have the [`CLIENT_PROPERTIES`](super::copy::CLIENT_PROPERTIES) of a copy.
+#[derive(Debug)]
+pub struct Redrive {
+    /// The records to send, sorted by target and then by decreasing count.
+    pub counts: Vec<RedriveCount>,
+    /// The number of records in the range that earlier runs have sent, whether or not they match the filter.
+    pub already_sent: u64,
+    /// The offset before which the plan ends, by partition index.
+    pub ends: Vec<Offset>,
+    params: RedriveParams,
+    source: TopicInfo,
+    targets: Vec<TopicInfo>,
+    /// By partition index. The sets may include offsets without a record.
+    selected: Vec<OffsetSet>,
+}
+
+/// The number of records with one target and one error.
+#[derive(Clone, Debug)]
+pub struct RedriveCount {
+    /// The target topic.
+    pub target: TopicName,
+    /// The exception class, or a share group's reason. Empty if the headers have neither.
+    pub error: String,
+    /// The number of records.
+    pub records: u64,
+}
+
+/// The result of [`Redrive::send`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RedriveOutcome {
+    /// The number of records in committed transactions.
+    pub sent: u64,
+    /// [`Redrive::already_sent`], plus the records that another run has sent since the plan was made.
+    pub already_sent: u64,
+    /// False if the run was cancelled.
+    pub is_complete: bool,
+}
+
+impl Redrive {
+    /// Returns the number of records to send.
+    pub fn records(&self) -> u64 {
+        self.counts.iter().map(|count| count.records).sum()
+    }
+
+    /// Returns the name of a dead letter's target, which may be invalid.
+    fn target_name<'a>(&'a self, errors: &ErrorHeaders<'a>) -> Option<&'a [u8]> {
+        self.params.to.as_ref().map(|to| to.as_str().as_bytes()).or(errors.topic)
+    }
+
+    /// Returns the index in `targets`.
+    fn target_index(&self, errors: &ErrorHeaders<'_>) -> Option<usize> {
+        let name = self.target_name(errors)?;
+        self.targets.iter().position(|target| target.name.as_str().as_bytes() == name)
+    }
+}
+
+/// Returns the recorded partition of a dead letter that returns to its original topic.
+fn recorded_partition(errors: &ErrorHeaders<'_>, target: &TopicInfo) -> Result<Option<PartitionIndex>, ToolError> {
+    let Some(header) = errors.partition.filter(|_| errors.topic == Some(target.name.as_str().as_bytes())) else { return Ok(None) };
+    let Some(number) = headers::number(header).and_then(|number| i32::try_from(number).ok()) else {
+        return Err(cannot_redrive(format!("its original partition '{}' is not a number", excerpt(header))));
+    };
+    // Kafka Streams writes -1 if it does not know the partition.
+    match PartitionIndex::new(number) {
+        Some(partition) if target.partition(partition).is_none() => {
+            Err(cannot_redrive(format!("its original partition {}-{partition} does not exist", target.name))
+                .hint("add partitions with 'klog topic grow', or choose another topic with --to"))
+        }
+        partition => Ok(partition),
+    }
+}
+
+fn cannot_redrive(message: impl Into<String>) -> ToolError {
+    ToolError::new(ToolErrorKind::CannotRedrive, message)
+}
+
+fn missing_original(reason: &str) -> ToolError {
+    cannot_redrive(format!("it has only headers, and its original is unavailable: {reason}"))
+        .hint("leave such records out with -o, --grep or --jq")
+}
+
+/// Adds the position of the dead letter to its error.
+fn at_record(error: ToolError, tp: &TopicPartition, offset: Offset) -> ToolError {
+    error.context(format!("cannot redrive {tp}, offset {offset}"))
+}
+
+fn index_of(tp: &TopicPartition) -> usize {
+    tp.partition.get().unsigned_abs() as usize
+}
+
+type RecordVisitor<'a> = dyn FnMut(&Fetched, &ConsumerRecord<'_>) -> Result<(), ToolError> + 'a;
+/// Receives a fetch and the end of its range.
+type FetchVisitor<'a> = dyn FnMut(&Fetched, Offset) -> Result<(), ToolError> + 'a;
+
+/// Visits the records of the ranges until `visit` fails.
+fn read_records(endpoint: Endpoint<'_>, ranges: Ranges, reporter: &dyn Reporter, visit: &mut RecordVisitor<'_>) -> Result<(), ToolError> {
+    let mut consumer = endpoint.enter(|| Consumer::new(endpoint.client));
+    read_fetches(endpoint, &mut consumer, ranges, reporter, &mut |fetched, end| {
+        offsets::warn_discontinuity(reporter, fetched, Some(end));
+        let flow = fetched.for_each(|record| {
+            if record.offset >= end {
+                return ControlFlow::Break(Ok(()));
+            }
+            match visit(fetched, record) {
+                Ok(()) => ControlFlow::Continue(()),
+                Err(error) => ControlFlow::Break(Err(error)),
+            }
+        })?;
+        flow.break_value().unwrap_or(Ok(()))
+    })
+}
+
+/// Fails after a truncation, because offsets then no longer identify the same records.
+fn read_fetches(
+    endpoint: Endpoint<'_>,
+    consumer: &mut Consumer,
+    ranges: Ranges,
+    reporter: &dyn Reporter,
+    visit: &mut FetchVisitor<'_>,
+) -> Result<(), ToolError> {
+    let truncated = |tp: &TopicPartition| {
+        ToolError::new(ToolErrorKind::SourceTruncated, format!("{tp} was truncated while it was read")).hint("run the command again")
+    };
+    let mut reader = endpoint.wait(RangeReader::start(consumer, ranges))?;
+    while !reader.is_done() {
+        match endpoint.wait(reader.next(consumer, reporter))? {
+            Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => return Err(truncated(fetched.tp())),
+            Some(RangeEvent::Records { fetched, end }) => visit(&fetched, end)?,
+            Some(RangeEvent::Truncated { tp, .. }) => return Err(truncated(&tp)),
+            Some(RangeEvent::Failed { error, was_finished: false, .. }) => return Err(error.into()),
+            Some(RangeEvent::Failed { was_finished: true, .. }) | None => {}
+        }
+    }
+    Ok(())
+}

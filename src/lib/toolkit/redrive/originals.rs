@@ -1,0 +1,172 @@
+//! Fetches the record that a dead letter refers to, if the dead letter is not a complete copy.
+
+use std::collections::VecDeque;
+use std::ops::{ControlFlow, Range};
+
+use super::headers::{ErrorHeaders, Framework, number};
+use super::read_fetches;
+use crate::client::{Consumer, ConsumerRecord, Header, Isolation};
+use crate::toolkit::range_reader::Ranges;
+use crate::toolkit::{Endpoint, Reporter, ToolError};
+use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition, WallMs};
+
+/// The oldest windows are dropped while the cache is larger than this.
+const CACHE_BYTES_MAX: usize = 64 << 20;
+/// A record that is this much newer than its dead letter cannot be the original. A smaller difference may be clock skew.
+const CLOCK_SKEW_MS_MAX: i64 = 60_000;
+
+/// A cache of fetched records. Dead letters mostly refer to ascending offsets, so one fetch serves many.
+pub struct Originals<'a> {
+    endpoint: Endpoint<'a>,
+    reporter: &'a dyn Reporter,
+    consumer: Consumer,
+    /// The offsets that each partition had at its first lookup, or why it cannot be read.
+    logs: Vec<(TopicPartition, Result<Range<Offset>, String>)>,
+    windows: VecDeque<Window>,
+}
+
+/// The records of one fetch.
+struct Window {
+    tp: TopicPartition,
+    offsets: Range<Offset>,
+    records: Vec<Original>,
+    bytes_len: usize,
+}
+
+pub struct Original {
+    offset: Offset,
+    pub timestamp: Option<WallMs>,
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+/// Where the key, the value and the headers to send come from.
+pub enum Contents<'a> {
+    /// The dead letter is a complete copy.
+    Own,
+    Original(&'a Original),
+    /// The dead letter has the key and the value, but the user headers were only in the original, which is unavailable.
+    OwnWithoutHeaders,
+    /// The dead letter has only headers, and the original is unavailable for this reason.
+    Missing(String),
+}
+
+impl<'a> Originals<'a> {
+    pub fn new(endpoint: Endpoint<'a>, reporter: &'a dyn Reporter) -> Originals<'a> {
+        let consumer = endpoint.enter(|| Consumer::new(endpoint.client));
+        Originals { endpoint, reporter, consumer, logs: Vec::new(), windows: VecDeque::new() }
+    }
+
+    /// Looks up the original if the dead letter has only headers, or is from a share group, which never copies the user headers.
+    pub fn contents(&mut self, letter: &ConsumerRecord<'_>, errors: &ErrorHeaders<'_>) -> Result<Contents<'_>, ToolError> {
+        let has_only_headers = letter.key.is_none() && letter.value.is_none() && errors.framework.is_some();
+        if !has_only_headers && errors.framework != Some(Framework::ShareGroup) {
+            return Ok(Contents::Own);
+        }
+        let found = match location(errors) {
+            Some((tp, offset)) => self.find(&tp, offset)?.map_err(|reason| format!("{tp}, offset {offset}: {reason}")),
+            None => Err("the headers do not name a topic, a partition and an offset".to_owned()),
+        };
+        let is_too_new = |original: &Original| {
+            original.timestamp.zip(letter.timestamp).is_some_and(|(own, letter)| own.0.saturating_sub(letter.0) > CLOCK_SKEW_MS_MAX)
+        };
+        Ok(match found {
+            Ok(original) if has_only_headers && is_too_new(original) => {
+                Contents::Missing("the record at its offset is newer than the dead letter, so the topic was probably recreated".to_owned())
+            }
+            Ok(original) if has_only_headers || (original.key.as_deref(), original.value.as_deref()) == (letter.key, letter.value) => {
+                Contents::Original(original)
+            }
+            Err(reason) if has_only_headers => Contents::Missing(reason),
+            Ok(_) | Err(_) => Contents::OwnWithoutHeaders,
+        })
+    }
+
+    /// The inner error says why the record is unavailable. The outer one is a failure that a later run may not have.
+    fn find(&mut self, tp: &TopicPartition, offset: Offset) -> Result<Result<&Original, String>, ToolError> {
+        let covers = |window: &Window| window.offsets.contains(&offset) && window.tp == *tp;
+        if !self.windows.iter().rev().any(covers) {
+            let log = match self.logs.iter().find(|(known, _)| known == tp) {
+                Some((_, log)) => log.clone(),
+                None => self.fetch_log(tp)?,
+            };
+            match log {
+                Err(reason) => return Ok(Err(reason)),
+                Ok(log) if offset < log.start => return Ok(Err(format!("it was deleted, and the log now starts at {}", log.start))),
+                Ok(log) if offset >= log.end => return Ok(Err(format!("the committed records end at offset {}", log.end))),
+                Ok(_) => self.fetch_window(tp, offset)?,
+            }
+        }
+        let records = self.windows.iter().rfind(|window| covers(window)).map_or(&[][..], |window| &window.records[..]);
+        let found = records.binary_search_by_key(&offset, |record| record.offset);
+        Ok(found.map(|index| &records[index]).map_err(|_| "it was removed by compaction, or its transaction was aborted".to_owned()))
+    }
+
+    fn fetch_log(&mut self, tp: &TopicPartition) -> Result<Result<Range<Offset>, String>, ToolError> {
+        let log = match self.endpoint.wait(self.endpoint.client.topic(&tp.topic, false)) {
+            Err(error) if error.is_retriable() => return Err(error.into()),
+            Err(error) => Err(error.to_string()),
+            Ok(topic) if topic.partition(tp.partition).is_none() => Err("the partition does not exist".to_owned()),
+            Ok(_) => {
+                let watermarks = self.endpoint.watermarks_at(std::slice::from_ref(tp), Isolation::ReadCommitted)?.require_all()?;
+                let (start, end) = watermarks.of(tp).unwrap_or_default();
+                Ok(start..end)
+            }
+        };
+        self.logs.push((tp.clone(), log.clone()));
+        Ok(log)
+    }
+
+    /// Requests one offset, and keeps all records of the response.
+    fn fetch_window(&mut self, tp: &TopicPartition, offset: Offset) -> Result<(), ToolError> {
+        let mut window = Window { tp: tp.clone(), offsets: offset..offset.next(), records: Vec::new(), bytes_len: size_of::<Window>() };
+        let ranges = Ranges::from([(tp.clone(), window.offsets.clone())]);
+        read_fetches(self.endpoint, &mut self.consumer, ranges, self.reporter, &mut |fetched, _| {
+            window.offsets.end = window.offsets.end.max(fetched.next_offset());
+            let _: ControlFlow<()> = fetched.for_each(|record| {
+                let original = Original::copy(record);
+                window.bytes_len += original.bytes_len();
+                window.records.push(original);
+                ControlFlow::Continue(())
+            })?;
+            Ok(())
+        })?;
+        let mut bytes_len = window.bytes_len + self.windows.iter().map(|window| window.bytes_len).sum::<usize>();
+        while bytes_len > CACHE_BYTES_MAX
+            && let Some(oldest) = self.windows.pop_front()
+        {
+            bytes_len -= oldest.bytes_len;
+        }
+        self.windows.push_back(window);
+        Ok(())
+    }
+}
+
+impl Original {
+    fn copy(record: &ConsumerRecord<'_>) -> Original {
+        Original {
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key: record.key.map(<[u8]>::to_vec),
+            value: record.value.map(<[u8]>::to_vec),
+            headers: record.headers.map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec))).collect(),
+        }
+    }
+
+    pub fn headers(&self) -> impl Iterator<Item = Header<'_>> {
+        self.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() })
+    }
+
+    fn bytes_len(&self) -> usize {
+        let len = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
+        let headers = self.headers.iter().map(|header| size_of_val(header) + header.0.len() + len(&header.1));
+        size_of::<Original>() + len(&self.key) + len(&self.value) + headers.sum::<usize>()
+    }
+}
+
+fn location(errors: &ErrorHeaders<'_>) -> Option<(TopicPartition, Offset)> {
+    let topic = TopicName::new(str::from_utf8(errors.topic?).ok()?).ok()?;
+    let partition = PartitionIndex::new(i32::try_from(number(errors.partition?)?).ok()?)?;
+    Some((TopicPartition { topic, partition }, Offset::new(number(errors.offset?)?)?))
+}

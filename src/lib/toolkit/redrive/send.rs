@@ -1,0 +1,191 @@
+//! Sends the selected dead letters and their ledger records in transactions.
+
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use super::headers::{ErrorHeaders, is_error_header};
+use super::ledger::Ledger;
+use super::originals::{Contents, Originals};
+use super::{Redrive, RedriveOutcome, at_record, cannot_redrive, index_of, missing_original, read_records, recorded_partition};
+use crate::client::{ClientError, ConsumerRecord, DeliveryReport, Header, NewRecord, Producer, TopicWriter};
+use crate::toolkit::copy::stall::StallMonitor;
+use crate::toolkit::copy::{Burst, COMMIT_INTERVAL, push};
+use crate::toolkit::format::text::count_of;
+use crate::toolkit::range_reader::Ranges;
+use crate::toolkit::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::types::{Offset, TopicPartition};
+
+/// The state of one run.
+struct Run<'a> {
+    plan: &'a Redrive,
+    endpoint: Endpoint<'a>,
+    producer: &'a Producer,
+    stall: StallMonitor<'a>,
+    burst: Burst,
+    /// One for each target of the plan.
+    writers: Vec<TopicWriter>,
+    ledger: Ledger,
+    ledger_writer: TopicWriter,
+    originals: Originals<'a>,
+    /// The first failed delivery. It explains why the transaction cannot commit.
+    failure: &'a OnceLock<(TopicPartition, ClientError)>,
+    /// The offsets that the open transaction has passed, by partition index.
+    uncommitted: Vec<Range<Offset>>,
+    uncommitted_records: u64,
+    began: Instant,
+    outcome: RedriveOutcome,
+}
+
+impl Redrive {
+    /// Sends the selected records, and fences any other run for the same topic. After a cancellation, commits the records so far.
+    /// `on_progress` receives the number of records passed to the producer.
+    pub fn send(
+        &self,
+        endpoint: Endpoint<'_>,
+        cancellation: Option<CancellationToken>,
+        on_progress: &mut dyn FnMut(u64),
+        reporter: &dyn Reporter,
+    ) -> Result<RedriveOutcome, ToolError> {
+        let outcome = RedriveOutcome { sent: 0, already_sent: self.already_sent, is_complete: true };
+        if self.counts.is_empty() {
+            return Ok(outcome);
+        }
+        // A confirmation prompt may have taken any time.
+        for topic in self.targets.iter().chain([&self.source]) {
+            if endpoint.wait(endpoint.client.refresh_topic(&topic.name, false))?.id != topic.id {
+                return Err(cannot_redrive(format!("topic '{}' was deleted and recreated after the preview", topic.name)));
+            }
+        }
+        let ledger = Ledger::of(&self.source);
+        let failure = Arc::new(OnceLock::new());
+        let shared = Arc::clone(&failure);
+        let on_delivery = move |report: &DeliveryReport| {
+            if let Err(error) = report.outcome() {
+                shared.get_or_init(|| (report.tp().clone(), error.duplicate()));
+            }
+        };
+        let producer = endpoint.wait(Producer::transactional(endpoint.client, ledger.tp.topic.as_str(), on_delivery))?;
+        ledger.create(endpoint, &self.source)?;
+        let mut writers = Vec::new();
+        for target in &self.targets {
+            let mut writer = endpoint.wait(producer.topic(&target.name))?;
+            writer.pin(target.id);
+            writers.push(writer);
+        }
+        let mut run = Run {
+            plan: self,
+            endpoint,
+            producer: &producer,
+            stall: StallMonitor::new(endpoint, producer.retry_status(), reporter),
+            burst: Burst::default(),
+            writers,
+            ledger_writer: endpoint.wait(producer.topic(&ledger.tp.topic))?,
+            ledger,
+            originals: Originals::new(endpoint, reporter),
+            failure: &failure,
+            uncommitted: vec![Offset::ZERO..Offset::ZERO; self.selected.len()],
+            uncommitted_records: 0,
+            began: Instant::now(),
+            outcome,
+        };
+        run.stall.cancellation = cancellation;
+        let result = run.send_all(on_progress, reporter);
+        let outcome = run.outcome;
+        drop(run);
+        // This aborts an open transaction. If that fails, the next run or the timeout aborts it.
+        let _ = endpoint.wait(producer.close());
+        result.map(|()| outcome).map_err(|error| {
+            let stopped = format!("stopped after sending {}", count_of(outcome.sent, "record"));
+            match error.client_error() {
+                Some(ClientError::Fenced { .. }) => {
+                    let message = format!("{stopped}: another redrive of '{}' has started, or the transaction timed out", self.source.name);
+                    ToolError { message, ..error }.hint("once no other run is active, run the command again to send what is left")
+                }
+                Some(_) | None => error.context(stopped),
+            }
+        })
+    }
+}
+
+impl Run<'_> {
+    fn send_all(&mut self, on_progress: &mut dyn FnMut(u64), reporter: &dyn Reporter) -> Result<(), ToolError> {
+        let (plan, endpoint) = (self.plan, self.endpoint);
+        endpoint.wait(self.producer.begin())?;
+        // Earlier runs are fenced now, but one may have committed since the plan. Only the current leader can acknowledge this empty
+        // record, so its offset is past everything that they wrote. A listed end offset could come from a deposed leader.
+        let start =
+            NewRecord { key: Some(b"-:0:start"), value: Some(b""), partition: Some(self.ledger.tp.partition), ..NewRecord::default() };
+        let (_, stored) = self.stall.wait_for_all(self.ledger_writer.send(&start))??;
+        self.ledger.load(endpoint, stored.base_offset, reporter)?;
+
+        let spans = plan.source.partitions.iter().zip(&plan.selected);
+        let ranges: Ranges = spans.filter_map(|(partition, selected)| Some((plan.source.tp(partition), selected.span()?))).collect();
+        read_records(endpoint, ranges, reporter, &mut |fetched, record| {
+            let partition = index_of(fetched.tp());
+            if self.stall.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
+                self.outcome.is_complete = false;
+                return Err(ToolError::new(ToolErrorKind::Cancelled, "interrupted"));
+            }
+            if !plan.selected[partition].contains(record.offset) {
+                // The filter has left it out.
+            } else if !plan.params.again && self.ledger.sent[partition].contains(record.offset) {
+                self.outcome.already_sent += 1;
+            } else {
+                self.send_record(fetched.tp(), record)?;
+                on_progress(self.outcome.sent + self.uncommitted_records);
+            }
+            self.uncommitted[partition].end = record.offset.next();
+            if self.began.elapsed() >= COMMIT_INTERVAL {
+                self.commit()?;
+                endpoint.wait(self.producer.begin())?;
+            }
+            Ok(())
+        })
+        .or_else(|error| if self.outcome.is_complete { Err(error) } else { Ok(()) })?;
+        self.commit()
+    }
+
+    fn send_record(&mut self, tp: &TopicPartition, record: &ConsumerRecord<'_>) -> Result<(), ToolError> {
+        let failed = |error| at_record(error, tp, record.offset);
+        let errors = ErrorHeaders::parse(record.headers);
+        let index = self.plan.target_index(&errors).ok_or_else(|| failed(cannot_redrive("it has changed since the preview")))?;
+        let partition = recorded_partition(&errors, &self.plan.targets[index]).map_err(failed)?;
+        let is_kept = |header: &Header<'_>| !is_error_header(header.key);
+        let (key, value, headers): (_, _, Vec<Header<'_>>) = match self.originals.contents(record, &errors)? {
+            Contents::Own | Contents::OwnWithoutHeaders => (record.key, record.value, record.headers.filter(is_kept).collect()),
+            Contents::Original(original) => {
+                (original.key.as_deref(), original.value.as_deref(), original.headers().filter(is_kept).collect())
+            }
+            Contents::Missing(reason) => return Err(failed(missing_original(&reason))),
+        };
+        // The record gets the current time. With its old timestamp, the target could reject it or delete it before it is consumed.
+        let new = NewRecord { key, value, headers: &headers, timestamp: None, partition };
+        self.writers[index].set_compression(record.batch.compression);
+        push(&mut self.writers[index], (self.producer, &self.stall), &new, tp, record.offset)?;
+        self.uncommitted_records += 1;
+        self.burst.add(&new);
+        self.burst.flush_if_full(self.producer, &self.stall)
+    }
+
+    /// Adds the offsets of the open transaction to the ledger, and commits both.
+    fn commit(&mut self) -> Result<(), ToolError> {
+        for (partition, passed) in self.uncommitted.iter_mut().enumerate() {
+            let ranges = self.plan.selected[partition].within(passed.clone());
+            passed.start = passed.end;
+            for (key, value) in self.ledger.add(partition, ranges) {
+                let partition = Some(self.ledger.tp.partition);
+                let new = NewRecord { key: Some(key.as_bytes()), value: Some(value.as_bytes()), partition, ..NewRecord::default() };
+                push(&mut self.ledger_writer, (self.producer, &self.stall), &new, &self.ledger.tp, Offset::ZERO)?;
+            }
+        }
+        self.stall.wait_for_all(self.producer.flush())??;
+        if let Some((tp, error)) = self.failure.get() {
+            return Err(ToolError::from(error.duplicate()).context(format!("cannot write to {tp}")));
+        }
+        self.endpoint.wait(self.producer.commit())?;
+        self.outcome.sent += std::mem::take(&mut self.uncommitted_records);
+        self.began = Instant::now();
+        Ok(())
+    }
+}
