@@ -61,6 +61,10 @@ pub enum ToolErrorKind {
     UnsupportedGroupType,
     /// An offset precedes all retained offset syncs and cannot be translated.
     OffsetTooOld,
+    /// A dead letter has no usable target or no original, or the record of earlier redrives does not fit the topic.
+    CannotRedrive,
+    /// The caller's filter failed on a record. The text is the caller's error code.
+    FilterFailed(&'static str),
     /// The caller cancelled the operation.
     Cancelled,
 }

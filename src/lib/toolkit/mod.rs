@@ -17,6 +17,7 @@ pub mod offsets;
 pub mod properties;
 pub mod range_reader;
 pub mod reassignment;
+pub mod redrive;
 mod reporter;
 pub mod reset;
 pub mod retention;

@@ -41,7 +41,7 @@ pub fn command() -> Subcommand {
         ])
 }
 
-fn unknown(group: &str) -> Failure {
+pub fn unknown(group: &str) -> Failure {
     Failure::failed(UNKNOWN, format!("group '{group}' does not exist")).hint("list groups with 'klog group list'")
 }
 

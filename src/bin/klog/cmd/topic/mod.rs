@@ -6,10 +6,12 @@ pub mod copy;
 mod create;
 mod delete;
 mod describe;
+mod filter;
 mod grow;
 mod list;
 mod offsets;
 mod reassignments;
+mod redrive;
 mod replicas;
 mod selector;
 mod trim;
@@ -45,6 +47,7 @@ pub fn command() -> Subcommand {
             offsets::command(),
             apply::command(),
             copy::command(),
+            redrive::command(),
         ])
 }
 
