@@ -1,8 +1,8 @@
 //! The key bindings of `klog top`, and the actions on nodes of a local cluster.
 
+use crossterm::event::{Event, KeyCode, KeyEventKind, KeyModifiers};
 use klog::cluster::{Cluster, Home};
 use klog::types::BrokerId;
-use ratatui::crossterm::event::{Event, KeyCode, KeyEventKind, KeyModifiers};
 
 use crate::cmd::cluster::current_exe;
 use crate::error::{self, Failure};
@@ -136,7 +136,7 @@ async fn try_run(home: &Home, action: NodeAction, id: BrokerId) -> Result<(), Fa
 
 #[cfg(test)]
 mod tests {
-    use ratatui::crossterm::event::KeyEvent;
+    use crossterm::event::KeyEvent;
 
     use super::*;
 

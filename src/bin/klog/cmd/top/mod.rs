@@ -11,11 +11,11 @@ mod view;
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
+use crossterm::event;
 use futures_util::FutureExt as _;
 use klog::client::Client;
 use klog::cluster::{self, Cluster, Home};
 use nix::sys::signal::Signal;
-use ratatui::crossterm::event;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 

@@ -1,27 +1,30 @@
 //! Draws `klog top`, and restores the terminal however the command ends.
 
-use std::io;
+use std::io::{self, Write as _};
 
+use crossterm::event::{DisableBracketedPaste, EnableBracketedPaste};
+use crossterm::style::{ContentStyle as Style, PrintStyledContent, Stylize as _};
+use crossterm::terminal::{self, Clear, ClearType, EnterAlternateScreen, LeaveAlternateScreen};
+use crossterm::{cursor, execute, queue};
 use klog::toolkit::lag::TotalLag;
 use klog::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
-use ratatui::crossterm::ExecutableCommand;
-use ratatui::crossterm::event::{DisableBracketedPaste, EnableBracketedPaste};
-use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::{Color, Modifier, Style};
-use ratatui::text::{Line, Span};
-use ratatui::widgets::{Paragraph, Row, Table};
-use ratatui::{DefaultTerminal, Frame};
+use unicode_width::UnicodeWidthStr as _;
 
 use super::dashboard::{Dashboard, GROUP_HEADERS, NODE_HEADERS, TOPIC_HEADERS};
 use super::view::{Focus, HELP, Scroll, View};
 
 /// The cells between two columns.
-const SPACING: u16 = 2;
+const SPACING: usize = 2;
+
+/// One row of the screen.
+type Line = (String, Style);
 
 /// The terminal in raw mode on its alternate screen. Dropping it restores the terminal, and so does a panic before it prints.
 pub struct Screen {
-    terminal: DefaultTerminal,
+    /// The terminal's columns and rows at the last draw.
+    size: (u16, u16),
+    shown: Vec<Line>,
 }
 
 /// The state that the user's keys control.
@@ -38,56 +41,88 @@ pub struct UiState {
 
 impl Screen {
     pub fn open() -> io::Result<Screen> {
-        let screen = Screen { terminal: ratatui::try_init()? };
+        let print_panic = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            restore_terminal();
+            print_panic(panic);
+        }));
+        terminal::enable_raw_mode()?;
+        let screen = Screen { size: (0, 0), shown: Vec::new() };
         // Without bracketed paste, accidentally pasted text would act as keys and could kill nodes.
-        io::stdout().execute(EnableBracketedPaste)?;
+        execute!(io::stdout(), EnterAlternateScreen, cursor::Hide, EnableBracketedPaste)?;
         // Discard type-ahead for the same reason.
         let _ = tcflush(io::stdout(), FlushArg::TCIFLUSH);
         Ok(screen)
     }
 
-    /// Draws the dashboard. Only changed cells are written.
+    /// Draws the dashboard. Only changed lines are written.
     pub fn draw(&mut self, dashboard: &Dashboard, ui: &UiState) -> io::Result<()> {
-        self.terminal.draw(|frame| draw(frame, dashboard, ui)).map(drop)
+        let size = terminal::size()?;
+        if std::mem::replace(&mut self.size, size) != size {
+            self.shown.clear();
+        }
+        let lines = render(dashboard, ui, usize::from(size.0), usize::from(size.1));
+        let mut changes = Vec::new();
+        for ((text, style), row) in lines.iter().zip(0..) {
+            if self.shown.get(usize::from(row)) != lines.get(usize::from(row)) {
+                queue!(changes, cursor::MoveTo(0, row), Clear(ClearType::UntilNewLine), PrintStyledContent(style.apply(text)))?;
+            }
+        }
+        self.shown = lines;
+        io::stdout().write_all(&changes)?;
+        io::stdout().flush()
     }
 }
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        // Errors mean that the terminal is gone, so there is nothing to restore.
-        let _ = io::stdout().execute(DisableBracketedPaste);
-        let _ = ratatui::try_restore();
+        restore_terminal();
     }
 }
 
-fn draw(frame: &mut Frame<'_>, dashboard: &Dashboard, ui: &UiState) {
-    let view = &ui.view;
-    if view.shows_help {
-        return frame.render_widget(Paragraph::new(HELP), frame.area());
+fn restore_terminal() {
+    // Errors mean that the terminal is gone, so there is nothing to restore.
+    if terminal::is_raw_mode_enabled().unwrap_or(true) {
+        let _ = execute!(io::stdout(), DisableBracketedPaste, cursor::Show, LeaveAlternateScreen);
+        let _ = terminal::disable_raw_mode();
     }
-    let header_style = |table| if view.focus == table { Modifier::BOLD } else { Modifier::DIM };
+}
+
+/// Returns exactly `height` lines of at most `width` cells.
+fn render(dashboard: &Dashboard, ui: &UiState, width: usize, height: usize) -> Vec<Line> {
+    let mut lines = match ui.view.shows_help {
+        true => HELP.lines().map(|line| (line.to_owned(), Style::new())).collect(),
+        false => dashboard_lines(dashboard, ui, width, height),
+    };
+    lines.resize(height, Line::default());
+    lines.into_iter().map(|(text, style)| (take_cells(&mut text.chars(), width), style)).collect()
+}
+
+fn dashboard_lines(dashboard: &Dashboard, ui: &UiState, width: usize, height: usize) -> Vec<Line> {
+    let (view, plain) = (&ui.view, Style::new());
+    // The title, the message and the key help take four rows. Topics get two thirds of what the nodes leave.
+    let tables_height = height.saturating_sub(4);
+    let nodes_height = tables_height.min(dashboard.nodes.len() + 2);
+    let groups_height = if dashboard.groups.is_empty() { 0 } else { (tables_height - nodes_height + 1) / 3 };
+    let topics_height = tables_height - nodes_height - groups_height;
+
+    let header_style = |table| if view.focus == table { plain.bold() } else { plain.dim() };
+    let health_style = |is_healthy: bool| if is_healthy { plain } else { plain.dark_red() };
     let is_shown = |(cells, _): &(Vec<String>, Style)| cells.first().is_some_and(|name| view.shows(name));
-    let rows = |count: usize| Constraint::Length(u16::try_from(count).unwrap_or(u16::MAX).saturating_add(2));
-    let groups = if dashboard.groups.is_empty() { Constraint::Length(0) } else { Constraint::Fill(1) };
-    let parts =
-        [Constraint::Length(2), rows(dashboard.nodes.len()), Constraint::Fill(2), groups, Constraint::Length(1), Constraint::Length(1)];
-    let [title, nodes, topics, groups_area, message, keys] = Layout::vertical(parts).areas(frame.area());
-    frame.render_widget(Paragraph::new(elide(&dashboard.title, usize::from(title.width))).style(Modifier::BOLD), title);
-    let health_style = |is_healthy: bool| if is_healthy { Style::new() } else { Style::new().fg(Color::Red) };
-    let styled_rows = dashboard.nodes.iter().enumerate().map(|(index, node)| {
-        let selected = ui.has_node_actions && Some(index) == ui.selected;
-        let style = if selected { health_style(node.is_healthy).add_modifier(Modifier::REVERSED) } else { health_style(node.is_healthy) };
-        (node.cells(), style)
+    let mut lines = vec![(elide(&visible(&dashboard.title), width), plain.bold()), Line::default()];
+    let rows = dashboard.nodes.iter().enumerate().map(|(index, node)| {
+        let is_selected = ui.has_node_actions && Some(index) == ui.selected;
+        (node.cells(), if is_selected { health_style(node.is_healthy).reverse() } else { health_style(node.is_healthy) })
     });
-    table(frame, nodes, NODE_HEADERS, Modifier::DIM, styled_rows.collect(), &Scroll::default());
-    let styled_rows = dashboard.topics.iter().map(|topic| (topic.cells(), health_style(topic.in_sync.0 == topic.in_sync.1)));
-    table(frame, topics, TOPIC_HEADERS, header_style(Focus::Topics), styled_rows.filter(is_shown).collect(), &view.topics);
-    let lag_style = |lag: TotalLag| if lag.is_partial || lag.counted > Some(0) { Style::new().fg(Color::Yellow) } else { Style::new() };
-    let styled_rows = dashboard.groups.iter().map(|group| (group.cells(), lag_style(group.sample.lag)));
-    table(frame, groups_area, GROUP_HEADERS, header_style(Focus::Groups), styled_rows.filter(is_shown).collect(), &view.groups);
+    lines.extend(table((width, nodes_height), NODE_HEADERS, plain.dim(), rows.collect(), &Scroll::default()));
+    let rows = dashboard.topics.iter().map(|topic| (topic.cells(), health_style(topic.in_sync.0 == topic.in_sync.1))).filter(is_shown);
+    lines.extend(table((width, topics_height), TOPIC_HEADERS, header_style(Focus::Topics), rows.collect(), &view.topics));
+    let lag_style = |lag: TotalLag| if lag.is_partial || lag.counted > Some(0) { plain.dark_yellow() } else { plain };
+    let rows = dashboard.groups.iter().map(|group| (group.cells(), lag_style(group.sample.lag))).filter(is_shown);
+    lines.extend(table((width, groups_height), GROUP_HEADERS, header_style(Focus::Groups), rows.collect(), &view.groups));
+
     let messages: Vec<&str> =
         [&ui.message].into_iter().chain(&dashboard.problems).map(String::as_str).filter(|messages| !messages.is_empty()).collect();
-    frame.render_widget(Paragraph::new(visible(&messages.join("; "))), message);
     let key_help = match visible(&view.filter) {
         filter if view.is_editing_filter => format!("/{filter}_  Enter confirm  Esc clear"),
         filter if !filter.is_empty() => format!("filter: {filter}  Esc clear  ? help  q quit"),
@@ -96,33 +131,41 @@ fn draw(frame: &mut Frame<'_>, dashboard: &Dashboard, ui: &UiState) {
         }
         _ => "↑ ↓ scroll  t topics  g groups  / filter  ? help  q quit".to_owned(),
     };
-    frame.render_widget(Line::from(key_help).style(Modifier::DIM), keys);
+    lines.extend([(visible(&messages.join("; ")), plain), (key_help, plain.dim())]);
+    lines
 }
 
-/// Draws a table with columns sized to their contents. A column that does not fit is omitted or visibly elided, because a truncated number
-/// reads as a different number.
-fn table(frame: &mut Frame<'_>, area: Rect, headers: &[&str], header_style: Modifier, rows: Vec<(Vec<String>, Style)>, scroll: &Scroll) {
-    let (all_count, space) = (rows.len(), usize::from(area.height.saturating_sub(1)));
+/// Returns the `height` lines of a table with columns sized to their contents. A column that does not fit is omitted or visibly elided,
+/// because a truncated number reads as a different number.
+fn table(size: (usize, usize), headers: &[&str], header_style: Style, rows: Vec<(Vec<String>, Style)>, scroll: &Scroll) -> Vec<Line> {
+    let (width, height) = size;
+    let (all_count, space) = (rows.len(), height.saturating_sub(1));
     let window = scroll.window(all_count, if all_count <= space { space } else { space.saturating_sub(1) });
     let fitting = rows.into_iter().take(window.end).skip(window.start);
     let rows: Vec<(Vec<String>, Style)> = fitting.map(|(cells, style)| (cells.iter().map(|cell| visible(cell)).collect(), style)).collect();
     let more_count = all_count - rows.len();
     let column_width = |(index, header): (usize, &&str)| {
-        rows.iter().filter_map(|(cells, _)| cells.get(index)).map(|cell| width_of(cell)).fold(header.len(), usize::max)
+        rows.iter().filter_map(|(cells, _)| cells.get(index)).map(|cell| cell.width()).fold(header.len(), usize::max)
     };
-    let widths = fit_columns(&headers.iter().enumerate().map(column_width).collect::<Vec<_>>(), usize::from(area.width));
-    let row = |cells: Vec<String>| Row::new(cells.iter().zip(&widths).map(|(cell, width)| elide(cell, *width)));
-    let header = row(headers.iter().map(|header| header.to_uppercase()).collect()).style(header_style);
-    let rows = rows.into_iter().map(|(cells, style)| row(cells).style(style));
-    let columns = widths.iter().map(|width| Constraint::Length(u16::try_from(*width).unwrap_or(u16::MAX)));
-    frame.render_widget(Table::new(rows, columns).header(header).column_spacing(SPACING), area);
-    if let Some(last) = area.rows().next_back().filter(|_| more_count > 0 && space > 0) {
+    let widths = fit_columns(&headers.iter().enumerate().map(column_width).collect::<Vec<_>>(), width);
+    let join = |cells: &[String]| -> String {
+        let padded = |(cell, width): (&String, &usize)| {
+            let cell = elide(cell, *width);
+            format!("{cell}{}", " ".repeat((width + SPACING).saturating_sub(cell.width())))
+        };
+        cells.iter().zip(&widths).map(padded).collect()
+    };
+    let mut lines = vec![(join(&headers.iter().map(|header| header.to_uppercase()).collect::<Vec<_>>()), header_style)];
+    lines.extend(rows.iter().map(|(cells, style)| (join(cells), *style)));
+    lines.resize(height, Line::default());
+    if let Some(last) = lines.last_mut().filter(|_| more_count > 0 && space > 0) {
         let text = match window.start {
             0 => format!("… and {more_count} more"),
             above => format!("… {above} above, {} below", more_count - above),
         };
-        frame.render_widget(Line::from(text).style(Modifier::DIM), last);
+        *last = (text, Style::new().dim());
     }
+    lines
 }
 
 /// Returns the widths of the columns that fit. The first column, with the names, shrinks to at least half of `space`. The last takes what
@@ -131,12 +174,11 @@ fn fit_columns(ideal: &[usize], space: usize) -> Vec<usize> {
     /// A narrower last column would be useless.
     const LAST_MIN: usize = 8;
     let Some((names, others)) = ideal.split_first() else { return Vec::new() };
-    let spacing = usize::from(SPACING);
-    let others_width: usize = others.iter().map(|width| spacing + width).sum();
+    let others_width: usize = others.iter().map(|width| SPACING + width).sum();
     let first = space.saturating_sub(others_width).max(space / 2).min(*names);
     let (mut widths, mut remaining) = (vec![first], space - first);
     for (index, width) in others.iter().enumerate() {
-        remaining = remaining.saturating_sub(spacing);
+        remaining = remaining.saturating_sub(SPACING);
         if *width > remaining {
             widths.extend((index + 1 == others.len() && remaining >= LAST_MIN).then_some(remaining));
             break;
@@ -149,24 +191,21 @@ fn fit_columns(ideal: &[usize], space: usize) -> Vec<usize> {
 
 /// Elides the middle of `text`, because similar names differ at the end as often as at the start.
 fn elide(text: &str, width: usize) -> String {
-    if width_of(text) <= width {
+    if text.width() <= width {
         return text.to_owned();
     }
-    let up_to = |letters: &mut dyn Iterator<Item = char>, space: usize| -> Vec<char> {
-        let mut used = 0;
-        let fits = |letter: &char| {
-            used += width_of(letter.encode_utf8(&mut [0; 4]));
-            used <= space
-        };
-        letters.take_while(fits).collect()
-    };
-    let (head, tail) = (up_to(&mut text.chars(), width / 2), up_to(&mut text.chars().rev(), width.saturating_sub(1) / 2));
-    head.into_iter().chain(['…']).chain(tail.into_iter().rev()).collect()
+    let (head, tail) = (take_cells(&mut text.chars(), width / 2), take_cells(&mut text.chars().rev(), width.saturating_sub(1) / 2));
+    head.chars().chain(['…']).chain(tail.chars().rev()).collect()
 }
 
-/// Returns the width in terminal cells.
-fn width_of(text: &str) -> usize {
-    Span::raw(text).width()
+/// Returns the first characters that fit into `space` terminal cells.
+fn take_cells(characters: &mut dyn Iterator<Item = char>, space: usize) -> String {
+    let mut used = 0;
+    let fits = |character: &char| {
+        used += character.encode_utf8(&mut [0; 4]).width();
+        used <= space
+    };
+    characters.take_while(fits).collect()
 }
 
 #[cfg(test)]
@@ -178,18 +217,12 @@ mod tests {
 
     use nix::pty::openpty;
     use nix::sys::termios::tcgetattr;
-    use ratatui::Terminal;
-    use ratatui::backend::TestBackend;
 
     use super::super::dashboard::tests::{sample, topic};
     use super::*;
 
     fn lines(dashboard: &Dashboard, ui: &UiState, width: u16, height: u16) -> Vec<String> {
-        let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
-        terminal.draw(|frame| draw(frame, dashboard, ui)).unwrap();
-        let buffer = terminal.backend().buffer();
-        let line = |y| (0..width).map(|x| buffer[(x, y)].symbol()).collect::<String>().trim_end().to_owned();
-        (0..height).map(line).collect()
+        render(dashboard, ui, width.into(), height.into()).iter().map(|(text, _)| text.trim_end().to_owned()).collect()
     }
 
     #[test]
