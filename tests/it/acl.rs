@@ -8,9 +8,9 @@ use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
 use klog::wire::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
 use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klog::wire::error::ErrorCode;
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use tempfile::TempDir;
 
+use crate::blocking_producer::BlockingProducer;
 use crate::cli_records::{klog, ok};
 use crate::in_process::InProcessCluster;
 use crate::raw::RawConnection;
@@ -223,14 +223,10 @@ fn denied_read_is_reported_once_and_logged_by_the_broker() {
 #[test]
 fn txn_abort_spares_a_transaction_that_the_user_cannot_describe() {
     let secured = with_bob();
-    let mut config = rdkafka::ClientConfig::new();
-    config.set("bootstrap.servers", secured.node.address()).set("transactional.id", "x").set("security.protocol", "SASL_PLAINTEXT");
-    config.set("sasl.mechanism", "PLAIN").set("sasl.username", "admin").set("sasl.password", "s3cret");
-    let producer: BaseProducer = config.create().unwrap();
-    producer.init_transactions(TEST_TIMEOUT).unwrap();
-    producer.begin_transaction().unwrap();
-    producer.send(BaseRecord::<(), _>::to("t").payload("half")).map_err(|(error, _)| error).unwrap();
-    producer.flush(TEST_TIMEOUT).unwrap();
+    let admin =
+        [("security.protocol", "SASL_PLAINTEXT"), ("sasl.mechanism", "PLAIN"), ("sasl.username", "admin"), ("sasl.password", "s3cret")];
+    let producer = BlockingProducer::connect(secured.node.address(), Some("x"), &admin);
+    producer.begin_with("t", "k", "half");
     secured.ok("admin", &words("acl add read --user bob --topic t"), "");
     secured.ok("admin", &words("acl add alter --user bob --cluster"), "");
     secured.check_rejected("bob", &words("txn hanging t --longer-than 0s"), 0, "may be healthy");

@@ -8,9 +8,7 @@ use std::os::unix::fs::{FileExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use rdkafka::ClientConfig;
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
-
+use crate::blocking_producer::BlockingProducer;
 use crate::cli_records::{check, klog, ok};
 use crate::cluster_local::roles;
 use crate::sandbox::Sandbox;
@@ -213,15 +211,12 @@ fn first_retention_check_follows_the_initial_task_delay() {
 /// Creates topic `t` with keys `a`, `b` and `c` in separate transactions. The second is aborted.
 fn with_transactions() -> DataDir {
     DataDir::after(|node| {
-        let producer: BaseProducer =
-            ClientConfig::new().set("bootstrap.servers", node.address()).set("transactional.id", "id").create().unwrap();
-        producer.init_transactions(TEST_TIMEOUT).unwrap();
+        let producer = BlockingProducer::connect(node.address(), Some("id"), &[]);
         for key in ["a", "b", "c"] {
-            producer.begin_transaction().unwrap();
-            producer.send(BaseRecord::to("t").key(key).payload("v")).map_err(|(error, _)| error).unwrap();
-            producer.flush(TEST_TIMEOUT).unwrap();
-            if key == "b" { producer.abort_transaction(TEST_TIMEOUT) } else { producer.commit_transaction(TEST_TIMEOUT) }.unwrap();
+            producer.begin_with("t", key, "v");
+            if key == "b" { producer.abort() } else { producer.commit() }
         }
+        until("the last marker is written", TEST_TIMEOUT, || (ok(node, &["consume", "t", "-e", "-f", "%k"], b"") == b"ac").then_some(()));
     })
 }
 

@@ -126,6 +126,11 @@ impl Sandbox {
         })
     }
 
+    /// The cluster's `bootstrap.servers`.
+    pub fn brokers(&self) -> String {
+        self.status()["brokers"].as_str().unwrap().to_owned()
+    }
+
     pub fn state_of(&self, id: usize) -> String {
         self.status()["nodes"][id - 1]["state"].as_str().unwrap().to_owned()
     }

@@ -11,33 +11,20 @@ use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::Mode;
 use nix::unistd::{Pid, mkfifo};
-use rdkafka::config::ClientConfig;
-use rdkafka::consumer::{BaseConsumer, Consumer};
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
-use crate::cli_records::ok;
+use crate::cli_records::{lines, ok};
 use crate::raw::RawConnection;
 use crate::support::{Node, TEST_TIMEOUT, in_mount_namespace, shutdown_signals, until};
 
-fn config(node: &Node) -> ClientConfig {
-    let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", node.address());
-    config
-}
-
 /// Produces `count` records to partition 0 and waits for their acknowledgement.
-fn fill(node: &Node, topic: &str, count: usize) {
-    let producer: BaseProducer = config(node).create().unwrap();
-    for number in 0..count {
-        producer.send(BaseRecord::<(), _>::to(topic).partition(0).payload(&number.to_string())).map_err(|(error, _)| error).unwrap();
-    }
-    producer.flush(TEST_TIMEOUT).unwrap();
-    assert_eq!(producer.in_flight_count(), 0);
+fn fill(node: &Node, topic: &str, count: u32) {
+    ok(node, &["produce", topic, "-p", "0"], lines(1..=count).as_bytes());
 }
 
+/// Returns the end offset of partition 0, which must not be empty.
 fn end_offset(node: &Node, topic: &str) -> i64 {
-    let consumer: BaseConsumer = config(node).create().unwrap();
-    consumer.fetch_watermarks(topic, 0, TEST_TIMEOUT).unwrap().1
+    let last = ok(node, &["consume", topic, "-p", "0", "-o", "-1", "-e", "-f", "%o"], b"");
+    String::from_utf8(last).unwrap().parse::<i64>().unwrap() + 1
 }
 
 #[test]
@@ -355,11 +342,7 @@ fn unknown_config_key_is_reported() {
 fn repeated_compaction_failure_is_logged_once() {
     let settings = ["log.cleaner.backoff.ms=20", "log.cleanup.policy=compact", "log.segment.bytes=1048576"];
     let node = Node::start_with(settings.map(|setting| ["--set", setting]).as_flattened());
-    let producer: BaseProducer = config(&node).create().unwrap();
-    let send = || {
-        producer.send(BaseRecord::to("t").partition(0).key("k").payload(&vec![7u8; 600_000])).map_err(|(error, _)| error).unwrap();
-        producer.flush(TEST_TIMEOUT).unwrap();
-    };
+    let send = || ok(&node, &["produce", "t", "-k", "k", "-z", "none"], &vec![b'x'; 600_000]);
     send();
     // A file blocks the directory that compaction creates.
     let in_the_way = node.data().join("t-0/compacting");

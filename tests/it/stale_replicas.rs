@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use klog::wire::error::ErrorCode;
-use rdkafka::ClientConfig;
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
+use crate::blocking_producer::BlockingProducer;
 use crate::in_process::{InProcessCluster, id};
 use crate::moved_partitions::create;
 use crate::replication::{block, write};
@@ -146,22 +145,14 @@ fn a_restored_node_keeps_a_key_deleted() {
 #[test]
 fn a_node_restored_amid_a_transaction_keeps_it_aborted() {
     let cluster = Cluster::start(EAGER, "");
-    let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", cluster.0.status()["brokers"].as_str().unwrap()).set("transactional.id", "id");
-    let producer: BaseProducer = config.set("transaction.timeout.ms", "600000").create().unwrap();
-    producer.init_transactions(TEST_TIMEOUT).unwrap();
-    let send = |key: &str| {
-        producer.begin_transaction().unwrap();
-        producer.send(BaseRecord::to("t").key(key).payload("1")).map_err(|(error, _)| error).unwrap();
-        producer.flush(TEST_TIMEOUT).unwrap();
-    };
-    send("aborted");
+    let producer = BlockingProducer::connect(&cluster.0.brokers(), Some("id"), &[("transaction.timeout.ms", "600000")]);
+    producer.begin_with("t", "aborted", "1");
     cluster.back_up_node_3();
     // The first batch of a leader epoch is never removed.
     cluster.put("filler:x");
-    producer.abort_transaction(TEST_TIMEOUT).unwrap();
-    send("committed");
-    producer.commit_transaction(TEST_TIMEOUT).unwrap();
+    producer.abort();
+    producer.begin_with("t", "committed", "1");
+    producer.commit();
     // The key of an abort marker is four zero bytes, and its value has six more.
     let has_abort_marker = |node| cluster.holds(node, "\x08\0\0\0\0\x0c");
     until("the abort marker is replicated", TEST_TIMEOUT, || (1..=3).all(has_abort_marker).then_some(()));

@@ -7,9 +7,7 @@ use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use rdkafka::ClientConfig;
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
-
+use crate::blocking_producer::BlockingProducer;
 use crate::cli_records::{check, klog, ok};
 use crate::http_endpoints::{get, http_address};
 use crate::in_process::InProcessCluster;
@@ -49,15 +47,10 @@ impl Cluster {
     /// Adds topic `x` with a committed, an aborted and a committed transaction, and group `g` with a committed offset.
     fn with_internal_topics(mut self) -> Cluster {
         self.sandbox.run("topic create x --assign 1:2:3").assert_success();
-        let mut config = ClientConfig::new();
-        config.set("bootstrap.servers", self.sandbox.status()["brokers"].as_str().unwrap()).set("transactional.id", "id");
-        let producer: BaseProducer = config.create().unwrap();
-        producer.init_transactions(TEST_TIMEOUT).unwrap();
+        let producer = BlockingProducer::connect(&self.sandbox.brokers(), Some("id"), &[]);
         for value in ["a", "b", "c"] {
-            producer.begin_transaction().unwrap();
-            producer.send(BaseRecord::to("x").key("k").payload(value)).map_err(|(error, _)| error).unwrap();
-            producer.flush(TEST_TIMEOUT).unwrap();
-            if value == "b" { producer.abort_transaction(TEST_TIMEOUT) } else { producer.commit_transaction(TEST_TIMEOUT) }.unwrap();
+            producer.begin_with("x", "k", value);
+            if value == "b" { producer.abort() } else { producer.commit() }
         }
         until("the last marker is written", TEST_TIMEOUT, || (self.sandbox.run("consume x -e").stdout == "a\nc\n").then_some(()));
         (20..23).for_each(|to| _ = self.sandbox.run(&format!("group reset g -t t --to {to} -y")).assert_success());
@@ -185,15 +178,12 @@ fn damage_under_a_running_leader_is_repaired() {
     assert_eq!(harm::files_in(&cluster.data(1).join("t-0/quarantine")).len(), 1);
 
     // Small appends go through a mapping, where a truncated file raises SIGBUS.
-    let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", cluster.sandbox.status()["brokers"].as_str().unwrap()).set("enable.idempotence", "true");
-    let producer: BaseProducer = config.create().unwrap();
+    let producer = BlockingProducer::connect(&cluster.sandbox.brokers(), None, &[]);
     for n in 0..20 {
         if n == 15 {
             fs::write(cluster.segment(1, 3), "").unwrap();
         }
-        producer.send(BaseRecord::to("t").key("k").payload("more")).map_err(|(error, _)| error).unwrap();
-        producer.flush(TEST_TIMEOUT).unwrap();
+        producer.send("t", "k", "more");
         cluster.expected[0].1.push_str("more\n");
     }
     cluster.recovers(&cluster.data(1), "active segment truncated");
