@@ -7,13 +7,16 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k01_fetch::FetchRequest;
+use klog::wire::codec::Records;
 use klog::wire::records::{BatchBuilder, BatchOptions, ControlType, ProducerStamp, control_batch, split_batches};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::cli_records::{check, klog, lines, ok};
 use crate::proxy::ProxiedNode;
+use crate::raw::RawConnection;
 use crate::support::{Node, TEST_TIMEOUT, shutdown_signals, until};
 
 /// A running `klog consume` process and its stdout.
@@ -542,12 +545,21 @@ fn resumed_partition_does_not_wait_behind_a_fetch_of_idle_ones() {
 fn time_order_does_not_stall_after_each_sequentially_filled_partition() {
     let node = Node::start();
     ok(&node, &["topic", "create", "wide", "-p", "300"], b"");
-    let value = "x".repeat(300_000);
-    let record = |number| format!("{{\"partition\":{number},\"timestamp\":{},\"value\":\"{value}\"}}\n", 1_000 + number);
-    ok(&node, &["produce", "wide", "-J"], (0..300).map(record).collect::<String>().as_bytes());
+    let (mut raw, value) = (RawConnection::connect(node.address()).unwrap(), vec![0; 300_000]);
+    for index in 0..300 {
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(1_000 + i64::from(index), None, Some(&value), &[]).unwrap();
+        let partition_data = vec![RequestPartitionData { index, records: Records::Here(batch.finish().into()) }];
+        let topic_data = vec![RequestTopicData { name: "wide".into(), partition_data, ..<_>::default() }];
+        let request = ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..<_>::default() };
+        until("the partition has a leader", TEST_TIMEOUT, || {
+            (raw.call(9, &request).responses[0].partition_responses[0].error_code == 0).then_some(())
+        });
+    }
+    // Waiting for an empty fetch after only 40 of the partitions would exceed the timeout.
     let mut consume = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    consume.args(["-b", node.address(), "consume", "wide", "--order", "time", "-c", "300", "-f", "%p\n"]);
-    consume.timeout(TEST_TIMEOUT / 3).assert().success().stdout(lines(0..=299));
+    consume.args(["-b", node.address(), "consume", "wide", "--order", "time", "-c", "300", "-f", "%p\n", "-X", "fetch.max.wait.ms=1500"]);
+    consume.timeout(TEST_TIMEOUT).assert().success().stdout(lines(0..=299));
 }
 
 #[test]

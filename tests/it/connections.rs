@@ -14,7 +14,7 @@ use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions, Compression};
 
 use crate::cli_records::ok;
-use crate::raw::RawConnection;
+use crate::raw::{RawConnection, padded_request};
 use crate::replication::batch;
 use crate::support::{Node, TEST_TIMEOUT, until};
 
@@ -143,13 +143,6 @@ fn max_connections_of_one_can_be_undone() {
 
 /// More than both socket buffers can hold, so sending this much proves that the node is reading.
 const LARGE_BYTES: usize = 64 << 20;
-
-/// Builds an ApiVersions frame of `bytes_len` bytes. Its version is unknown, so the broker ignores the body.
-fn padded_request(bytes_len: usize) -> Vec<u8> {
-    let mut request = [&u32::try_from(bytes_len).unwrap().to_be_bytes()[..], &[0, 18, 0, 99]].concat();
-    request.resize(4 + bytes_len, 0);
-    request
-}
 
 /// Stays idle for longer than a connection keeps its buffers.
 fn stay_idle(client: &mut RawConnection) {

@@ -10,7 +10,7 @@ use klog::wire::records::{BatchBuilder, BatchOptions};
 
 use crate::cli_records::ok;
 use crate::raw::RawConnection;
-use crate::support::{Node, TEST_TIMEOUT, until};
+use crate::support::{LONG_SESSION, Node, STABLE_CONTROLLER, TEST_TIMEOUT, until};
 
 const DESCRIPTORS_MAX: usize = 256;
 const SEGMENTS_COUNT: i64 = 400;
@@ -129,7 +129,8 @@ fn many_partitions_work_alongside_many_clients() {
     let node = node(data.path(), &["--set", "num.partitions=400"]);
     let _clients: Vec<_> = (0..DESCRIPTORS_MAX / 2).map(|_| RawConnection::connect(node.address()).unwrap()).collect();
     let keyed: String = (0..3000).map(|number| format!("{number}:{number}\n")).collect();
-    ok(&node, &["produce", "t", "-K", ":"], keyed.as_bytes());
+    // On a busy machine, auto-creating the partitions takes longer than the producer waits for leaders by default.
+    ok(&node, &["produce", "t", "-K", ":", "-X", "default.api.timeout.ms=60000"], keyed.as_bytes());
     let mut read = values(&node);
     read.sort_unstable();
     assert!(read.into_iter().eq(0..3000));
@@ -167,9 +168,11 @@ fn follower_catches_up_on_many_partitions() {
         for round in $(seq 10); do seq 3000 | sed 's/$/:x/' | klog produce t -K :; done
         klog cluster start 3; klog topic config set t min.insync.replicas=3; seq 3000 | sed 's/$/:x/' | klog produce t -K :
         klog cluster logs 3";
-    let script = format!(r#"ulimit -n {DESCRIPTORS_MAX}; exec "$0" cluster run -n 3 -- sh -c "$1""#);
+    let script =
+        format!(r#"ulimit -n {DESCRIPTORS_MAX}; exec "$0" cluster run -n 3 --set {LONG_SESSION} --set {STABLE_CONTROLLER} -- sh -c "$1""#);
     let mut command = assert_cmd::Command::new("sh");
     command.args(["-c", &script, env!("CARGO_BIN_EXE_klog"), inner]).env("TMPDIR", temporary.path());
-    let message = String::from_utf8(command.timeout(TEST_TIMEOUT).assert().success().get_output().stdout.clone()).unwrap();
+    // The timeout covers all steps of the script.
+    let message = String::from_utf8(command.timeout(5 * TEST_TIMEOUT).assert().success().get_output().stdout.clone()).unwrap();
     assert!(message.contains("ready on") && !message.contains("Too many open files"), "{message}");
 }

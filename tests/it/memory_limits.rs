@@ -13,7 +13,7 @@ use klog::wire::records::{BatchBuilder, BatchOptions, Compression, ProducerStamp
 use tempfile::TempDir;
 
 use crate::cli_records::ok;
-use crate::raw::RawConnection;
+use crate::raw::{RawConnection, padded_request};
 use crate::support::{Node, TEST_TIMEOUT, until};
 
 fn limited_node(mib: usize, arguments: &[&str]) -> (TempDir, Node) {
@@ -25,16 +25,9 @@ fn limited_node(mib: usize, arguments: &[&str]) -> (TempDir, Node) {
     (dir, node)
 }
 
-/// A padded ApiVersions request with its length prefix.
-fn request_of(bytes_len: u32) -> Vec<u8> {
-    let mut request = [bytes_len.to_be_bytes(), [0, 18, 0, 99]].concat();
-    request.resize(4 + bytes_len as usize, 0);
-    request
-}
-
-fn is_served(node: &Node, bytes_len: u32) -> bool {
+fn is_served(node: &Node, bytes_len: usize) -> bool {
     let mut client = RawConnection::connect(node.address()).unwrap();
-    client.send_bytes(&request_of(bytes_len)).unwrap();
+    client.send_bytes(&padded_request(bytes_len)).unwrap();
     client.read_frame().unwrap().is_some()
 }
 
@@ -51,7 +44,7 @@ fn produce(client: &mut RawConnection, partitions: i32, mut batch: BatchBuilder,
 fn partly_received_requests_stay_within_the_budget_with_and_without_sasl() {
     for arguments in [&[][..], &["--set", "sasl.enabled.mechanisms=PLAIN", "--first-user", "admin"]] {
         let (_dir, node) = limited_node(128, arguments);
-        let request = request_of(250_000);
+        let request = padded_request(250_000);
         let mut clients: Vec<_> = (0..600).map(|_| RawConnection::connect(node.address()).unwrap()).collect();
         clients.iter_mut().for_each(|client| client.send_bytes(&request[..20_000]).unwrap());
         assert!(is_served(&node, 16_000), "small requests do not wait");
@@ -67,7 +60,7 @@ fn requests_larger_than_the_budget_are_all_served() {
     let sizes = [100, 16_380, 16_381, 70_000, 20, 300_000, 3_000_000, 8_000];
     let pipeline = || {
         let mut client = RawConnection::connect(node.address()).unwrap();
-        client.send_bytes(&sizes.map(request_of).concat()).unwrap();
+        client.send_bytes(&sizes.map(padded_request).concat()).unwrap();
         assert!(sizes.iter().all(|_| client.read_frame().unwrap().is_some()));
     };
     std::thread::scope(|scope| (0..8).for_each(|_| drop(scope.spawn(pipeline))));
@@ -77,7 +70,7 @@ fn requests_larger_than_the_budget_are_all_served() {
 fn a_stalled_client_cannot_keep_the_reusable_buffers() {
     let node = Node::start_with(&["--set", "queued.max.request.bytes=1048576"]);
     let mut stalled = RawConnection::connect(node.address()).unwrap();
-    stalled.send_bytes(&request_of(250_000)[..20_000]).unwrap();
+    stalled.send_bytes(&padded_request(250_000)[..20_000]).unwrap();
     node.wait_for_log("too slowly");
     assert_eq!(stalled.read_frame().unwrap(), None);
 }
@@ -86,9 +79,9 @@ fn a_stalled_client_cannot_keep_the_reusable_buffers() {
 fn a_trickling_client_cannot_keep_the_budget() {
     let node = Node::start_with(&["--set", "queued.max.request.bytes=1"]);
     let mut slow = TcpStream::connect(node.address()).unwrap();
-    slow.write_all(&request_of(300_000)[..100]).unwrap();
+    slow.write_all(&padded_request(300_000)[..100]).unwrap();
     let mut other = RawConnection::connect(node.address()).unwrap();
-    let request = request_of(300_000);
+    let request = padded_request(300_000);
     other.set_read_timeout(TEST_TIMEOUT / 2);
     std::thread::scope(|scope| {
         let trickle = scope.spawn(|| until("the slow client is disconnected", Duration::from_secs(25), || slow.write_all(&[0]).err()));

@@ -112,3 +112,8 @@ impl RawConnection {
         response
     }
 }
+
+/// Builds an ApiVersions frame of `bytes_len` bytes, with its length prefix. Its version is unknown, so the broker ignores the body.
+pub fn padded_request(bytes_len: usize) -> Vec<u8> {
+    [&u32::try_from(bytes_len).unwrap().to_be_bytes()[..], &[0, 18, 0, 99], &vec![0; bytes_len - 4]].concat()
+}
