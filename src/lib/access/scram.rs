@@ -10,11 +10,12 @@
 //! As in Kafka, passwords are used as UTF-8 without SASLprep.
 
 use std::fmt;
+use std::num::NonZeroU32;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit, Mac};
-use pbkdf2::pbkdf2_hmac_array;
+use ring::pbkdf2;
 use sha2::{Digest as _, Sha256, Sha512};
 use subtle::ConstantTimeEq as _;
 
@@ -68,10 +69,12 @@ impl Mechanism {
 
     /// RFC 5802's `Hi`: PBKDF2 with this mechanism's HMAC, and an output of one digest length.
     pub fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
-        match self {
-            Mechanism::Sha256 => pbkdf2_hmac_array::<Sha256, 32>(password.as_bytes(), salt, iterations).to_vec(),
-            Mechanism::Sha512 => pbkdf2_hmac_array::<Sha512, 64>(password.as_bytes(), salt, iterations).to_vec(),
-        }
+        let (algorithm, mut salted) = match self {
+            Mechanism::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, vec![0; 32]),
+            Mechanism::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, vec![0; 64]),
+        };
+        pbkdf2::derive(algorithm, NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN), salt, password.as_bytes(), &mut salted);
+        salted
     }
 
     pub(super) fn mac(self, key: &[u8], message: &[u8]) -> Vec<u8> {
