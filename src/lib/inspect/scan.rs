@@ -363,7 +363,11 @@ impl BufferedFile {
             Some(from) => from,
             None => {
                 let wanted = count.max(CHUNK_BYTES).min(usize::try_from(self.file_len - position).unwrap_or(usize::MAX));
-                self.buffer.resize(wanted, 0);
+                // `resize` would write the zeros one by one in a debug build.
+                if self.buffer.len() < wanted {
+                    self.buffer = vec![0; wanted];
+                }
+                self.buffer.truncate(wanted);
                 self.file.read_exact_at(&mut self.buffer, position)?;
                 self.start = position;
                 0

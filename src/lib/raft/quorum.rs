@@ -527,6 +527,12 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
+    /// Whether this node is the leader, and the quorum has one voter and no learners.
+    pub(crate) fn leads_alone(&self) -> bool {
+        let members = self.node.raft.prs().conf();
+        members.voters().ids().len() == 1 && members.learners().is_empty() && self.is_ready_leader()
+    }
+
     fn voters(&self) -> BTreeSet<BrokerId> {
         self.node.raft.prs().conf().voters().ids().iter().filter_map(node_of).collect()
     }

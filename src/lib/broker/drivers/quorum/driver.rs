@@ -217,8 +217,7 @@ impl Driver {
     }
 
     fn wait(&self, state: &LoopState) -> Result<DriverCommand, RecvTimeoutError> {
-        let status = self.quorum.status();
-        if status.i_lead && status.voters.len() == 1 && status.learners.is_empty() {
+        if self.quorum.leads_alone() {
             // A quorum of one needs no ticks.
             return self.queue.recv().map_err(|_| RecvTimeoutError::Disconnected);
         }
