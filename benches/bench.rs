@@ -1,6 +1,7 @@
 //! Benchmarks of the log: appends compared with `pwrite`, recovery, offset lookups and the cost of 20,000 partitions.
 //!
-//! Run them with `cargo bench`. `KLOG_BENCH_FOLDER` overrides the system's temporary directory.
+//! Run them with `cargo bench`, or some with `cargo bench --bench bench -- WORD`. `KLOG_BENCH_FOLDER` overrides the system's temporary
+//! directory.
 
 use std::fs::OpenOptions;
 use std::hint::black_box;
@@ -10,7 +11,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use criterion::{BenchmarkId, Criterion, Throughput};
 use klog::config::{Layers, Settings, TopicConfig};
 use klog::log::{Log, LogConfig, RecoveryParams, Shutdown, ValidBatch};
 use klog::types::{LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
@@ -20,6 +20,39 @@ const NOW: WallMs = WallMs(1_700_000_000_000);
 const PARTITIONS: usize = 20_000;
 /// Each log is replaced after this many bytes, so that the benchmark fits in the page cache.
 const LOG_BYTES: u64 = 512 << 20;
+const SAMPLES_COUNT: usize = 21;
+/// The least duration of one sample.
+const SAMPLE_TIME: Duration = Duration::from_millis(50);
+
+/// Whether the command line names no benchmark, or a part of `name`.
+fn is_selected(name: &str) -> bool {
+    let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
+    words.is_empty() || words.iter().any(|word| name.contains(word))
+}
+
+/// Prints the median and quartiles of the time per iteration. `run` times a number of iterations, each of which handles `bytes_len` bytes.
+fn measure(name: &str, bytes_len: Option<u64>, run: &mut dyn FnMut(u64) -> Duration) {
+    if !is_selected(name) {
+        return;
+    }
+    // Finding the number of iterations also warms the caches.
+    let mut iters = 1u32;
+    while run(iters.into()) < SAMPLE_TIME {
+        iters *= 2;
+    }
+    let mut samples: Vec<Duration> = (0..SAMPLES_COUNT).map(|_| run(iters.into()) / iters).collect();
+    samples.sort_unstable();
+    let [low, median, high] = [1, 2, 3].map(|quartile| samples[quartile * SAMPLES_COUNT / 4]);
+    let rate = bytes_len.map(|len| format!(", {:.0} MB/s", len as f64 / median.as_secs_f64() / 1e6)).unwrap_or_default();
+    println!("{name}: {median:.2?} (quartiles {low:.2?} and {high:.2?}){rate}");
+}
+
+/// Times `iters` calls.
+fn repeat<T>(iters: u64, mut call: impl FnMut() -> T) -> Duration {
+    let started = Instant::now();
+    (0..iters).for_each(|_| drop(black_box(call())));
+    started.elapsed()
+}
 
 fn folder() -> tempfile::TempDir {
     match std::env::var_os("KLOG_BENCH_FOLDER") {
@@ -54,25 +87,17 @@ fn batch(bytes_len: usize) -> ValidBatch {
     unreachable!("some value is long enough")
 }
 
-fn appends(criterion: &mut Criterion) {
+fn appends() {
     let config = config();
-    let mut group = criterion.benchmark_group("append");
     for bytes_len in [200, 1 << 10, 16 << 10, 256 << 10] {
         let batch = batch(bytes_len);
-        group.throughput(Throughput::Bytes(batch.bytes.len() as u64));
+        let (name, bytes_len) = (format!("append {bytes_len} bytes"), Some(batch.bytes.len() as u64));
         // The latency that a client sees. It excludes the page faults for the segment's next memory-mapped window, which a broker takes on
         // another thread.
-        group.bench_with_input(BenchmarkId::new("klog", bytes_len), &batch, |bencher, batch| {
-            bencher.iter_custom(|iters| time_appends(&config, batch, iters, false));
-        });
-        group.bench_with_input(BenchmarkId::new("klog with the page faults", bytes_len), &batch, |bencher, batch| {
-            bencher.iter_custom(|iters| time_appends(&config, batch, iters, true));
-        });
-        group.bench_with_input(BenchmarkId::new("pwrite", bytes_len), &batch, |bencher, batch| {
-            bencher.iter_custom(|iters| time_pwrites(batch, iters));
-        });
+        measure(&format!("{name}, klog"), bytes_len, &mut |iters| time_appends(&config, &batch, iters, false));
+        measure(&format!("{name}, klog with the page faults"), bytes_len, &mut |iters| time_appends(&config, &batch, iters, true));
+        measure(&format!("{name}, pwrite"), bytes_len, &mut |iters| time_pwrites(&batch, iters));
     }
-    group.finish();
 }
 
 /// Times `iters` appends. With `all`, the time includes prefaulting the memory-mapped windows.
@@ -133,37 +158,29 @@ fn write_crashed_log(folder: &Path, config: &Arc<LogConfig>, bytes_len: u64) -> 
     path
 }
 
-fn recovery_and_lookups(criterion: &mut Criterion) {
+fn recovery_and_lookups() {
     let (config, folder) = (config(), folder());
     let bytes_len = 1_000_000_000;
     let path = write_crashed_log(folder.path(), &config, bytes_len);
-    let mut group = criterion.benchmark_group("open a log of 1 GB");
-    group.sample_size(10);
-    group.bench_function("after a crash", |bencher| {
-        bencher.iter(|| open_at(path.clone(), &config, Shutdown::ProcessDied).end());
-    });
-    group.throughput(Throughput::Bytes(bytes_len));
-    group.bench_function("after a power loss", |bencher| {
-        bencher.iter(|| open_at(path.clone(), &config, Shutdown::PowerLost).end());
-    });
-    group.finish();
+    let open = |shutdown| open_at(path.clone(), &config, shutdown);
+    measure("open a log of 1 GB after a crash", None, &mut |iters| repeat(iters, || open(Shutdown::ProcessDied).end()));
+    measure("open a log of 1 GB after a power loss", Some(bytes_len), &mut |iters| repeat(iters, || open(Shutdown::PowerLost).end()));
 
-    let log = open_at(path, &config, Shutdown::ProcessDied);
+    let mut log = open(Shutdown::ProcessDied);
     let end = log.end().get();
     let mut at = 1i64;
-    criterion.bench_function("look up an offset anywhere in 1 GB", |bencher| {
-        bencher.iter(|| {
+    measure("look up an offset anywhere in 1 GB", None, &mut |iters| {
+        repeat(iters, || {
             at = (at * 6_364_136_223 + 1_442_695_040) % end;
             log.read(Offset::new(at).expect("not negative"), 1 << 20, log.end(), true).expect("reads")
-        });
+        })
     });
-    let mut log = log;
     let batch = batch(1 << 10);
-    criterion.bench_function("append and look up the end", |bencher| {
-        bencher.iter(|| {
+    measure("append and look up the end", None, &mut |iters| {
+        repeat(iters, || {
             let appended = log.append_as_leader(&batch, LeaderEpoch::ZERO, NOW).expect("appends");
             log.read(appended.first, 1 << 20, log.end(), true).expect("reads")
-        });
+        })
     });
 }
 
@@ -209,12 +226,12 @@ fn many_partitions() {
 }
 
 fn main() {
-    let mut criterion =
-        Criterion::default().configure_from_args().warm_up_time(Duration::from_millis(500)).measurement_time(Duration::from_secs(2));
-    if std::env::args().all(|arg| arg != "--test") {
-        many_partitions();
-        appends(&mut criterion);
-        recovery_and_lookups(&mut criterion);
+    // `cargo test --benches` does not pass this flag.
+    if std::env::args().any(|arg| arg == "--bench") {
+        if is_selected("many partitions") {
+            many_partitions();
+        }
+        appends();
+        recovery_and_lookups();
     }
-    criterion.final_summary();
 }
