@@ -54,7 +54,12 @@ impl<'a> BatchReader<'a> {
         let buffered = at.and_then(|at| self.chunk.len().checked_sub(at));
         // A corrupt length field must not cause a read of the rest of the file.
         if bytes_len <= left && buffered.is_none_or(|buffered| buffered < bytes_len) {
-            self.chunk.resize(left.min(bytes_len.max(CHUNK_BYTES)), 0);
+            let wanted = left.min(bytes_len.max(CHUNK_BYTES));
+            // `resize` would write the zeros one by one in a debug build.
+            if self.chunk.len() < wanted {
+                self.chunk = vec![0; wanted];
+            }
+            self.chunk.truncate(wanted);
             self.chunk_at = position;
             if self.file.read_at(position, &mut self.chunk).is_err() {
                 // The bad sector may be after the bytes that are needed.

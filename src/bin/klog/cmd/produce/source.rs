@@ -106,7 +106,7 @@ impl<'a> Source<'a> {
             truncated_lines: BTreeSet::new(),
             length,
             shutdown,
-            buffer: Vec::new(),
+            buffer: vec![0; CHUNK_BYTES],
             from: 0,
             to: 0,
         }
