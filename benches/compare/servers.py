@@ -102,7 +102,7 @@ class Kafka(Server):
     """Apache Kafka, through the script beside this file."""
 
     def __init__(self, env: Path, nodes: int = 1, *configs: str, tls: TlsListener | None = None) -> None:
-        self.port, self.data, self.tls = int(os.environ.get("PORT") or free_port() - 1), env / "kafka", tls
+        self.port, self.data, self.tls = int(os.environ.get("PORT") or free_port() - 1), env / "kafka-4.4.0", tls
         os.environ["KAFKA_PEER_DIR"] = str(self.data)  # bench.py also runs its tools from there
         if tls:
             listeners = f"PLAINTEXT://127.0.0.1:{self.port + 1},SSL://{tls.address}"
