@@ -4,7 +4,7 @@
 Each worker is started as `COMMAND BROKERS TOPIC GROUP` with a group of its own, and closes its consumer when stdin ends.
 A record's value is ACTION-N. The worker accepts `accept`, rejects `reject`, always releases `poison`, and releases `retry`
 on its first delivery. It prints `got VALUE DELIVERY_COUNT` for each delivery, and `done VALUE` when the broker has confirmed
-an accept or reject.
+an accept or reject. Each group has a dead-letter topic, which must end up with the `reject` and `poison` records.
 """
 import argparse
 import collections
@@ -18,6 +18,7 @@ import uuid
 
 DELIVERY_COUNTS = {'accept': [1], 'reject': [1], 'retry': [1, 2], 'poison': [1, 2, 3, 4, 5]}
 ACTIONS = ['accept'] * 7 + ['reject', 'retry', 'poison']
+DLQ = 'errors.deadletterqueue'
 WAVE = 100
 TIMEOUT = 120
 # klog's own consumer cannot reject, and does not print confirmations.
@@ -78,11 +79,14 @@ class Run:
         return json.loads(self.klog('group', 'describe', worker.group, '--json'))['groups'][0]
 
     def start(self):
-        self.klog('topic', 'create', self.topic, '-p', '3', '-r', '3' if self.args.cluster else '1')
+        replicas = '3' if self.args.cluster else '1'
+        self.klog('topic', 'create', self.topic, '-p', '3', '-r', replicas)
         for name, _, command in (worker.partition('=') for worker in [*self.args.worker, 'klog']):
             group = f'{self.topic}-{name}'
             consume = ['consume', self.topic, '--share', group]
             self.klog(*consume, '-c', '0')
+            self.klog('topic', 'create', f'dlq.{group}', '-p', '2', '-r', replicas, '-c', f'{DLQ}.group.enable=true')
+            self.klog('group', 'config', 'set', group, f'{DLQ}.topic.name=dlq.{group}', f'{DLQ}.copy.record.enable=true')
             own = [self.args.klog, '-b', self.args.brokers, *consume, '-j', '2', '--retry-delay', '0s', '--exec', EXEC]
             self.workers.append(Worker(name, group, [*shlex.split(command), self.args.brokers, self.topic, group] if command else own))
 
@@ -100,9 +104,24 @@ class Run:
         self.results.append(expected == actual)
         print(f'PASS share: {worker.name}: {what}' if expected == actual else f'FAIL share: {worker.name}: {what} -- got {actual}')
 
+    def records(self, topic):
+        return [json.loads(line) for line in self.klog('consume', topic, '-e', '-J').splitlines()]
+
+    def check_dead_letters(self, worker):
+        causes = {'poison': 'Offset delivery count exceeded the threshold.'}
+        if worker.name != 'klog':
+            causes['reject'] = 'Offset rejected by client.'
+        expected = {(one['key'], one['value'], one['partition'] % 2, self.topic, str(one['partition']), str(one['offset']), worker.group, cause)
+                    for one in self.records(self.topic) if (cause := causes.get(one['value'].split('-')[0]))}
+        letters = [(one['key'], one['value'], one['partition'], *(h['value'] for h in one['headers'] if not h['name'].endswith('.count')))
+                   for one in self.records(f'dlq.{worker.group}')]
+        self.check(worker, 'every failed record has a dead letter, and no other', (True, set()), (bool(expected), expected ^ set(letters)))
+        if not self.args.cluster:
+            self.check(worker, 'no dead letter repeats without a failover', len(expected), len(letters))
+
     def run(self):
         self.start()
-        self.produce('-z', 'lz4')
+        self.produce('-z', 'lz4', '--txn', self.topic)
         self.drain()
         for worker in self.workers:
             wrong = {value: counts for value, counts in worker.counts.items() if counts != DELIVERY_COUNTS[value.split('-')[0]]}
@@ -118,6 +137,7 @@ class Run:
             self.check(worker, 'closes and leaves the group', (0, []), (worker.close(), self.describe(worker)['members']))
             lost = [value for value in self.values if max(worker.counts[value], default=0) < (2 if value.startswith('retry') else 1)]
             self.check(worker, 'no record is lost', [], lost)
+            self.check_dead_letters(worker)
             if worker.name != 'klog':
                 self.check(worker, 'no delivery after a confirmed acknowledgement', (True, []), (bool(worker.done), worker.repeated))
         print(f'{self.results.count(True)} passed, {self.results.count(False)} failed')

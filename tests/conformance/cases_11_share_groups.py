@@ -27,7 +27,8 @@ def configure(t, group, configs):
 
 def configs_of(t, group):
     got = t.call('DescribeConfigs', 4, Resources=[dict(ResourceType=GROUP_RESOURCE, ResourceName=group, ConfigurationKeys=None)])
-    return {c['Name']: c['Value'] for c in got['Results'][0]['Configs'] if c['Name'].startswith('share.')}
+    later = 'share.assignor.offload.enable'  # added after the recorded version
+    return {c['Name']: c['Value'] for c in got['Results'][0]['Configs'] if c['Name'].startswith('share.') and c['Name'] != later}
 
 
 def describe(t, group):

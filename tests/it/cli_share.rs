@@ -149,6 +149,50 @@ fn failed_commands_are_retried_up_to_the_delivery_limit() {
 }
 
 #[test]
+fn an_exhausted_record_waits_until_its_dead_letter_is_written() {
+    let shell = Shell::with_records(0);
+    let set = |topic| format!("klog group config set g share.delivery.count.limit=2 errors.deadletterqueue.topic.name={topic}");
+    shell.run(&set("__consumer_offsets"), 1, "must not start with '__'");
+    shell.run(&set("dlq/t"), 1, "errors.deadletterqueue.topic.name");
+    shell.run(&set("t"), 0, "must start with 'dlq.'");
+    shell.run(&set("dlq.t"), 0, "run: klog topic create dlq.t -c errors.deadletterqueue.group.enable=true");
+    shell.check("klog topic create dlq.t >&2; klog group config set g errors.deadletterqueue.copy.record.enable=true >&2", "");
+    shell.run(&set("dlq.t"), 0, "run: klog topic config set dlq.t errors.deadletterqueue.group.enable=true");
+    shell.run("echo k:v | klog produce t -K : -H h=1 -z zstd; take -c 2 --retry-delay 0s --exec false", 1, "failed for 1 record");
+    assert_eq!(shell.group("group describe g")["lag"], 1);
+    shell.check("klog topic config set dlq.t errors.deadletterqueue.group.enable=true >&2; take -e", "");
+    let letter: Value = serde_json::from_str(&shell.run("klog consume dlq.t -e -J", 0, "")).unwrap();
+    let message = "Offset delivery count exceeded the threshold.";
+    let headers = [("topic", "t"), ("partition", "0"), ("offset", "0"), ("group", "g"), ("delivery.count", "2"), ("message", message)];
+    let headers = headers.map(|(name, value)| json!({ "name": format!("__dlq.errors.{name}"), "value": value }));
+    assert_eq!([&letter["key"], &letter["value"], &letter["headers"]], [&json!("k"), &json!("v"), &json!(headers)]);
+
+    // Without a dead-letter topic, a waiting record is archived.
+    shell.run("klog topic delete dlq.t -y; echo x | klog produce t; take -c 2 --retry-delay 0s --exec false", 1, "failed for 1 record");
+    assert_eq!(shell.group("group describe g")["lag"], 1);
+    shell.check("klog group config unset g errors.deadletterqueue.topic.name >&2; take -e", "");
+}
+
+#[test]
+fn lag_reaches_zero_behind_offsets_without_records() {
+    let shell = Shell::with_records(0);
+    let lag = |script: &str| {
+        shell.run(script, 0, "");
+        shell.group("group describe g")["lag"].as_i64().unwrap()
+    };
+    // A marker can arrive after the producer has exited. These reads wait for it.
+    let commit = "seq 3 | klog produce t --txn x; klog consume t -c 3";
+    assert_eq!(lag(&format!("{commit}; take -c 2")), 2);
+    assert_eq!(lag("take -c 1"), 0);
+    let input = r#"echo '{"value":"x"}'; klog consume t -o 4 -c 1 --isolation uncommitted >&2; echo invalid"#;
+    let abort = format!("{{ {input}; }} | klog produce t -J --txn x || klog consume t -o 5 -c 1 --control");
+    assert_eq!(lag(&abort), 2);
+    assert_eq!(lag("klog group config set g share.isolation.level=read_committed"), 0);
+    assert_eq!(lag("seq 2 | klog produce t"), 2);
+    assert_eq!(lag("klog topic trim t -o end -y"), 0);
+}
+
+#[test]
 fn the_retry_delay_doubles_but_does_not_delay_the_exit() {
     let (shell, started) = (Shell::with_records(2), Instant::now());
     assert_eq!(shell.run("take -c 3 --retry-delay 500ms --exec 'cat; false'", 1, "failed for 1 record"), "111");

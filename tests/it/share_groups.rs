@@ -1,13 +1,14 @@
-//! Share groups in the broker: failover, lock expiry, offset resets, ACLs and quotas. Protocol edge cases are in `tests/conformance`.
+//! Share groups in the broker: failover, lock expiry, offset resets, dead letters, ACLs and quotas.
+//! Protocol edge cases are in `tests/conformance`.
 
 use std::time::Duration;
 
-use klog::types::TopicId;
+use klog::types::{Offset, TopicId};
 use klog::wire::api::{
-    ApiRequest, k00_produce as produce, k19_create_topics as create, k30_create_acls as acls, k44_incremental_alter_configs as configs,
-    k49_alter_client_quotas as quotas, k76_share_group_heartbeat as heartbeat, k77_share_group_describe as describe,
-    k78_share_fetch as fetch, k79_share_acknowledge as acknowledge, k90_describe_share_group_offsets as offsets,
-    k91_alter_share_group_offsets as alter, k92_delete_share_group_offsets as delete,
+    ApiRequest, k00_produce as produce, k19_create_topics as create, k27_write_txn_markers as markers, k30_create_acls as acls,
+    k44_incremental_alter_configs as configs, k49_alter_client_quotas as quotas, k76_share_group_heartbeat as heartbeat,
+    k77_share_group_describe as describe, k78_share_fetch as fetch, k79_share_acknowledge as acknowledge,
+    k90_describe_share_group_offsets as offsets, k91_alter_share_group_offsets as alter, k92_delete_share_group_offsets as delete,
 };
 use klog::wire::codec::{Records, Wire};
 use klog::wire::error::ErrorCode;
@@ -19,6 +20,7 @@ use crate::support::{TEST_TIMEOUT, until};
 
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
+const REJECT: i8 = 3;
 const RENEW: i8 = 4;
 const OFFSETS: &str = "__consumer_offsets";
 
@@ -32,21 +34,48 @@ impl Queue {
     /// On three nodes, node 1 leads the topic and node 2 is the coordinator.
     async fn start(count: i32, settings: &[&str]) -> Queue {
         let mut queue = Queue { nodes: InProcessCluster::start(count, settings).await, topic_id: TopicId::ZERO };
-        for (name, replicas) in [(OFFSETS, vec![2, 3, 1]), ("t", vec![1, 3])] {
-            let broker_ids = replicas.into_iter().filter(|id| *id <= count).collect();
-            let assignments = vec![create::RequestAssignment { partition_index: 0, broker_ids }];
-            let topic =
-                create::RequestTopic { name: name.into(), num_partitions: -1, replication_factor: -1, assignments, ..Default::default() };
-            let request = create::CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
-            queue.topic_id = queue.nodes.call(1, 7, &request).await.topics[0].topic_id;
-        }
-        let config = configs::RequestConfig { name: "share.auto.offset.reset".into(), config_operation: 0, value: Some("earliest".into()) };
-        let resource = configs::RequestResource { resource_type: 32, resource_name: "g".into(), configs: vec![config] };
-        queue.succeed("t", &configs::IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false });
+        queue.create(OFFSETS, &[2, 3, 1]).await;
+        queue.topic_id = queue.create("t", &[1, 3]).await;
+        queue.set("g", "share.auto.offset.reset", "earliest");
         queue.produce();
         queue.produce();
         queue.succeed(OFFSETS, &heartbeat_request(0));
         queue
+    }
+
+    /// Creates a topic with one partition, on those of `replicas` that exist.
+    async fn create(&self, name: &str, replicas: &[i32]) -> TopicId {
+        let broker_ids = replicas.iter().copied().filter(|id| self.nodes.running().contains(id)).collect();
+        let assignments = vec![create::RequestAssignment { partition_index: 0, broker_ids }];
+        let topic =
+            create::RequestTopic { name: name.into(), num_partitions: -1, replication_factor: -1, assignments, ..Default::default() };
+        let request = create::CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
+        self.nodes.call(1, 7, &request).await.topics[0].topic_id
+    }
+
+    /// Sets a config of group `g` or of a topic, at the leader of `t`.
+    fn set(&self, resource: &str, name: &str, value: &str) {
+        let config = configs::RequestConfig { name: name.into(), config_operation: 0, value: Some(value.into()) };
+        let resource_type = if resource == "g" { 32 } else { 2 };
+        let resource = configs::RequestResource { resource_type, resource_name: resource.into(), configs: vec![config] };
+        self.succeed("t", &configs::IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false });
+    }
+
+    /// Waits for a lag of 0. Returns the header values and the value length of each record that `dlq.g` then has.
+    fn dead_letters(&self) -> Vec<String> {
+        until("the records are archived", TEST_TIMEOUT, || (self.start_and_lag().1 == 0).then_some(()));
+        let read = |id| {
+            let partition = self.nodes.server(id).node().partitions.table().topic("dlq.g")?.partition(0)?.clone();
+            partition.marks(None).ok().map(|_| partition.read_copy(Offset::ZERO, 1 << 20).unwrap().unwrap_or_default())
+        };
+        let (bytes, mut letters) = (self.nodes.running().into_iter().find_map(read).unwrap(), Vec::new());
+        for batch in split_batches(&bytes) {
+            for record in batch.unwrap().unpack(1 << 20).unwrap().records().map(Result::unwrap) {
+                let values: Vec<_> = record.headers.map(|header| String::from_utf8_lossy(header.value.unwrap())).collect();
+                letters.push(format!("{} {:?}", values.join(" "), record.value.map(<[u8]>::len)));
+            }
+        }
+        letters
     }
 
     fn connect(&self, topic: &str) -> RawConnection {
@@ -308,6 +337,74 @@ async fn offsets_reused_after_an_unclean_election_are_delivered() {
     queue.produce();
     queue.produce();
     assert_eq!(acquired(queue.session("b").fetch()), [(10, 19, 1)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_writes_the_waiting_dead_letters_without_a_fetch() {
+    for count in [1, 3] {
+        let mut queue = Queue::start(count, &[]).await;
+        queue.create("dlq.g", if count == 1 { &[1] } else { &[2, 3] }).await;
+        queue.set("g", "errors.deadletterqueue.topic.name", "dlq.g");
+        queue.set("g", "share.delivery.count.limit", "2");
+        let mut session = queue.session("a");
+        assert_eq!(acquired(session.fetch()), [(0, 9, 1)]);
+        assert_eq!(session.acknowledge(&[(0, 1, ACCEPT), (2, 2, RELEASE), (3, 3, REJECT), (4, 9, ACCEPT)]), ErrorCode::None);
+        assert_eq!(acquired(session.fetch()), [(2, 2, 2)]);
+        assert_eq!(session.acknowledge(&[(2, 2, RELEASE)]), ErrorCode::None);
+        assert_eq!(queue.start_and_lag(), (2, 2));
+        queue.nodes.kill(1);
+        if count == 1 {
+            queue.nodes.open(1).await;
+        }
+        queue.set("dlq.g", "errors.deadletterqueue.group.enable", "true");
+        let expected = ["t 0 2 g 2 Offset delivery count exceeded the threshold. None", "t 0 3 g 1 Offset rejected by client. None"];
+        assert_eq!(queue.dead_letters(), expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dead_letters_copy_the_records_that_fit_into_a_created_topic() {
+    let queue = Queue::start(3, &["errors.deadletterqueue.auto.create.topics.enable=true"]).await;
+    queue.set("g", "errors.deadletterqueue.topic.name", "dlq.g");
+    queue.set("g", "errors.deadletterqueue.copy.record.enable", "true");
+    let (mut session, mut expected) = (queue.session("a"), Vec::new());
+    // Each value has 8,000 bytes. The limits allow all of them in one batch, one per batch, and none together with its headers.
+    for (first, limit, copied) in [(0, None, Some(8_000)), (10, Some("9000"), Some(8_000)), (20, Some("8100"), None)] {
+        if let Some(limit) = limit {
+            queue.set("dlq.g", "max.message.bytes", limit);
+            for id in 1..=3 {
+                let is_set = |topic: &klog::controller::Topic| topic.settings.values().any(|value| value == limit);
+                queue.nodes.until(id, "the limit", |node| node.image().topic("dlq.g").is_some_and(|topic| is_set(topic))).await;
+            }
+            queue.produce();
+            queue.produce();
+        }
+        assert_eq!(acquired(session.fetch()), [(first, first + 9, 1)]);
+        assert_eq!(session.acknowledge(&[(first, first + 2, ACCEPT), (first + 3, first + 9, REJECT)]), ErrorCode::None);
+        expected.extend((first + 3..=first + 9).map(|offset| format!("t 0 {offset} g 1 Offset rejected by client. {copied:?}")));
+        assert_eq!(queue.dead_letters(), expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_marker_is_neither_lag_nor_a_dead_letter() {
+    let queue = Queue::start(3, &[]).await;
+    queue.create("dlq.g", &[1]).await;
+    queue.set("dlq.g", "errors.deadletterqueue.group.enable", "true");
+    queue.set("g", "errors.deadletterqueue.topic.name", "dlq.g");
+    queue.set("g", "share.delivery.count.limit", "2");
+    let mut session = queue.session("a");
+    assert_eq!(acquired(session.fetch()), [(0, 9, 1)]);
+    assert_eq!(session.acknowledge(&[(0, 9, ACCEPT)]), ErrorCode::None);
+    let topics = vec![markers::RequestTopic { name: "t".into(), partition_indexes: vec![0], ..Default::default() }];
+    let marker = markers::RequestMarker { producer_id: 7, transaction_result: true, topics, ..Default::default() };
+    queue.succeed("t", &markers::WriteTxnMarkersRequest { markers: vec![marker] });
+    assert_eq!(queue.start_and_lag(), (10, 0));
+    for count in [1, 2] {
+        assert_eq!(acquired(session.fetch()), [(10, 10, count)]);
+        assert_eq!(session.acknowledge(&[(10, 10, RELEASE)]), ErrorCode::None);
+    }
+    assert_eq!((queue.dead_letters(), queue.start_and_lag()), (Vec::new(), (11, 0)));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,6 @@
 //! The table of config keys, with each key's type, default, valid values and description.
 //!
-//! Names, types, defaults and limits follow Kafka 4.3.
+//! Names, types, defaults and limits follow Kafka 4.4.
 
 use super::value::Kind::{self, Boolean, Class, Double, Int, List, Long, Password, Short, Text};
 use super::value::Rule;
@@ -121,6 +121,7 @@ pub static KEYS: &[Key] = table! {
     Topic "compression.type" Text = "producer", CODECS, live < "compression.type"; "Compression codec for stored batches; 'producer' keeps the codec that the producer used."
     Topic "compression.zstd.level" Int = "3", Rule::Between(-131_072, 22), live < "compression.zstd.level"; "Compression level if compression.type is zstd."
     Topic "delete.retention.ms" Long = "86400000", FROM_0, live < "log.cleaner.delete.retention.ms"; "How long a compacted topic retains tombstones, in milliseconds."
+    Topic "errors.deadletterqueue.group.enable" Boolean = "false", ANY, live; "Whether share groups may use the topic as their dead-letter topic."
     Topic "file.delete.delay.ms" Long = "60000", FROM_0, live < "log.segment.delete.delay.ms"; "Delay before a deleted segment's files are removed, in milliseconds. Ignored. klog removes files immediately, and reads in progress still complete."
     Topic "flush.messages" Long = NEVER, FROM_1, live < "log.flush.interval.messages"; "Number of records after which the log is fsynced. The default relies on replication and the operating system's writeback."
     Topic "flush.ms" Long = NEVER, FROM_0, live < "log.flush.interval.ms" < "log.flush.scheduler.interval.ms"; "Maximum time before an appended record is fsynced, in milliseconds."
@@ -130,6 +131,7 @@ pub static KEYS: &[Key] = table! {
     Topic "local.retention.bytes" Long = "-2", FROM_OTHER, live < "log.local.retention.bytes"; "Bytes of a tiered topic to retain locally; -2 uses retention.bytes. Ignored. klog does not support tiered storage."
     Topic "local.retention.ms" Long = "-2", FROM_OTHER, live < "log.local.retention.ms"; "How long a tiered topic retains data locally, in milliseconds; -2 uses retention.ms. Ignored. klog does not support tiered storage."
     Topic "max.compaction.lag.ms" Long = NEVER, FROM_1, live < "log.cleaner.max.compaction.lag.ms"; "Maximum time before a record becomes eligible for compaction, in milliseconds."
+    Topic "max.decompressed.message.bytes" Int = "2147483639", Rule::Between(1, 2_147_483_639), live; "Maximum size of a record after decompression, in bytes. Ignored. klog limits a decompressed batch to 100 MiB."
     Topic "max.message.bytes" Int = "1048588", FROM_0, live < "message.max.bytes"; "Maximum size of a record batch after compression, in bytes."
     Topic "message.timestamp.after.max.ms" Long = "3600000", FROM_0, live < "log.message.timestamp.after.max.ms"; "How far a record's timestamp may be ahead of the broker's clock, in milliseconds."
     Topic "message.timestamp.before.max.ms" Long = NEVER, FROM_0, live < "log.message.timestamp.before.max.ms"; "How far a record's timestamp may be behind the broker's clock, in milliseconds."
@@ -138,6 +140,8 @@ pub static KEYS: &[Key] = table! {
     Topic "min.compaction.lag.ms" Long = "0", FROM_0, live < "log.cleaner.min.compaction.lag.ms"; "Minimum time before a record becomes eligible for compaction, in milliseconds."
     Topic "min.insync.replicas" Int = "1", FROM_1, live < "min.insync.replicas"; "Minimum ISR size for a write with acks=all to succeed, capped at the replication factor."
     Topic "preallocate" Boolean = "false", ANY, live < "log.preallocate"; "Whether to allocate a segment's full size when it is created. Ignored. klog allocates space incrementally."
+    Topic "remote.copy.lag.bytes" Long = "-1", FROM_NONE, live; "Bytes by which the upload of a tiered topic may trail its log. Ignored. klog does not support tiered storage."
+    Topic "remote.copy.lag.ms" Long = "0", FROM_NONE, live; "Time by which the upload of a tiered topic may trail its log, in milliseconds. Ignored. klog does not support tiered storage."
     Topic "remote.log.copy.disable" Boolean = "false", ANY, live; "Whether a tiered topic stops uploading segments. Ignored. klog does not support tiered storage."
     Topic "remote.log.delete.on.disable" Boolean = "false", ANY, live; "Whether remote data is deleted when tiering is disabled. Ignored. klog does not support tiered storage."
     Topic "remote.storage.enable" Boolean = "false", Rule::OnlyFalse, live; "Whether the topic uses tiered storage, which klog does not support."
@@ -178,6 +182,8 @@ pub static KEYS: &[Key] = table! {
     Broker "default.replication.factor" Int = "1", FROM_1, fixed; "Replication factor for topics created without one."
     Broker "delegation.token.secret.key" Password = null, ANY, fixed; "Secret key for delegation tokens. Ignored. klog does not support delegation tokens."
     Broker "delete.topic.enable" Boolean = "true", ANY, fixed; "Whether topics can be deleted."
+    Broker "errors.deadletterqueue.auto.create.topics.enable" Boolean = "false", ANY, live; "Whether a share group's dead-letter topic is created if it is missing."
+    Broker "errors.deadletterqueue.topic.name.prefix" Text = "dlq.", ANY, live; "Required prefix of the names of dead-letter topics; empty allows any name."
     Broker "fetch.max.bytes" Int = "57671680", Rule::AtLeast(1024), fixed; "Maximum size of a fetch response, in bytes. klog caps it at 512 MiB."
     Broker "follower.replication.throttled.rate" Long = NEVER, FROM_0, live; "Maximum total fetch rate of this broker's out-of-sync followers, in bytes per second. Applies to those in follower.replication.throttled.replicas."
     Broker "group.consumer.assignment.interval.ms" Int = "1000", Rule::Between(0, 15_000), live; "Minimum interval between assignment updates in a KIP-848 group, in milliseconds."
@@ -355,9 +361,13 @@ pub static KEYS: &[Key] = table! {
     Broker "transactional.id.expiration.ms" Int = "604800000", FROM_1, fixed; "Time after which an unused transactional ID expires, in milliseconds."
     Broker "unclean.leader.election.enable" Boolean = "false", ANY, live; "Default for the topic config unclean.leader.election.enable."
     Group "consumer.assignment.interval.ms" Int = "1000", Rule::Between(0, 15_000), live < "group.consumer.assignment.interval.ms"; "Minimum interval between assignment updates in the group, in milliseconds."
+    Group "consumer.assignor.offload.enable" Boolean = "true", ANY, live; "Whether assignments of a KIP-848 group are computed on a background thread. Ignored. klog computes them during a heartbeat."
     Group "consumer.heartbeat.interval.ms" Int = "5000", FROM_1, live < "group.consumer.heartbeat.interval.ms"; "Heartbeat interval for the group's members, in milliseconds."
     Group "consumer.session.timeout.ms" Int = "45000", FROM_1, live < "group.consumer.session.timeout.ms"; "Time without a heartbeat after which a member is removed from the group, in milliseconds."
+    Group "errors.deadletterqueue.copy.record.enable" Boolean = "false", ANY, live; "Whether a share group's dead letters have the key and value of the original record, in addition to the error headers."
+    Group "errors.deadletterqueue.topic.name" Text = "", ANY, live; "Topic to which a share group writes the records that are rejected or reach the delivery limit; empty means none."
     Group "share.assignment.interval.ms" Int = "1000", FROM_0, live; "Minimum interval between assignment updates in a share group, in milliseconds. Ignored. klog updates an assignment at the member's next heartbeat."
+    Group "share.assignor.offload.enable" Boolean = "true", ANY, live; "Whether assignments of a share group are computed on a background thread. Ignored. klog computes them during a heartbeat."
     Group "share.auto.offset.reset" Text = "latest", ANY, live; "Where a share group starts in a new partition: earliest, latest, or an ISO 8601 duration as in by_duration:PT1H."
     Group "share.delivery.count.limit" Int = "5", Rule::Between(2, 25), live < "group.share.delivery.count.limit"; "Number of delivery attempts after which a share group archives a record."
     Group "share.heartbeat.interval.ms" Int = "5000", FROM_1, live < "group.share.heartbeat.interval.ms"; "Heartbeat interval for share group members, in milliseconds."

@@ -1,7 +1,11 @@
-//! The effective config of a share group (KIP-932), and the broker's limits on it.
+//! The effective config of a share group (KIP-932) and of its dead-letter topic (KIP-1191), and the broker's limits on it.
 
 use super::{ConfigError, Layers, Scope, Settings, Value, key};
+use crate::types::TopicName;
 
+/// The topic config that lets share groups write dead letters to a topic.
+pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 /// The group keys `share.X` that `group.share.min.X` and `group.share.max.X` limit.
 const LIMITED: [&str; 5] =
@@ -22,6 +26,7 @@ pub struct ShareConfig {
     pub offset_reset: OffsetReset,
     pub is_read_committed: bool,
     pub may_renew: bool,
+    pub has_dead_letter_topic: bool,
     pub lock_ms: u32,
     pub deliveries_max: i16,
     /// The size of a share-partition's in-flight window, in offsets.
@@ -31,6 +36,34 @@ pub struct ShareConfig {
     pub members_max: u32,
     /// The limit for all groups on one broker.
     pub sessions_max: u32,
+}
+
+/// Where and how a share group writes its dead letters.
+pub struct DeadLetterConfig {
+    pub topic: String,
+    /// Whether a dead letter has the key and value of its record.
+    pub copies_records: bool,
+    /// The broker's required start of `topic`.
+    pub prefix: String,
+    /// Whether the broker creates `topic` if it is missing.
+    pub may_create: bool,
+}
+
+impl DeadLetterConfig {
+    /// Reads the config of a group with the overrides `own`. Returns `None` if the group has no dead-letter topic.
+    pub fn read(layers: &Layers<'_>, own: &Settings) -> Option<DeadLetterConfig> {
+        Some(DeadLetterConfig {
+            topic: dead_letter_topic(layers, own)?,
+            copies_records: group_value(layers, own, "errors.deadletterqueue.copy.record.enable") == Value::Boolean(true),
+            prefix: broker_value(layers, "errors.deadletterqueue.topic.name.prefix").to_string(),
+            may_create: broker_value(layers, "errors.deadletterqueue.auto.create.topics.enable") == Value::Boolean(true),
+        })
+    }
+
+    /// Returns whether a topic with the overrides `own` accepts dead letters.
+    pub fn is_enabled_on(layers: &Layers<'_>, own: &Settings) -> bool {
+        key(Scope::Topic, DEAD_LETTERS_ENABLE).and_then(|key| layers.own(key, own)) == Some(Value::Boolean(true))
+    }
 }
 
 impl ShareConfig {
@@ -45,6 +78,7 @@ impl ShareConfig {
             offset_reset: OffsetReset::parse(&text(OFFSET_RESET)).unwrap_or(OffsetReset::Latest),
             is_read_committed: text("share.isolation.level") == "read_committed",
             may_renew: text("share.renew.acknowledge.enable") == "true",
+            has_dead_letter_topic: dead_letter_topic(layers, own).is_some(),
             lock_ms: limited("record.lock.duration.ms"),
             deliveries_max: i16::try_from(limited("delivery.count.limit")).unwrap_or(i16::MAX),
             locks_max: limited("partition.max.record.locks"),
@@ -64,6 +98,15 @@ impl ShareConfig {
         };
         if OffsetReset::parse(&group_value(layers, own, OFFSET_RESET).to_string()).is_none() {
             return invalid(OFFSET_RESET, "Value must be earliest, latest, or an ISO 8601 duration as in by_duration:PT1H".to_owned());
+        }
+        // As in Kafka, the prefix and the topic's own config are checked when a dead letter is written, because they can change.
+        if let Some(topic) = dead_letter_topic(layers, own) {
+            if topic.starts_with("__") {
+                return invalid(DEAD_LETTER_TOPIC, "Value must not start with '__'".to_owned());
+            }
+            if let Err(error) = TopicName::new(&topic) {
+                return invalid(DEAD_LETTER_TOPIC, error.to_string());
+            }
         }
         for suffix in LIMITED {
             let (name, (min, max)) = (format!("share.{suffix}"), limits(layers, suffix));
@@ -127,8 +170,16 @@ fn group_value(layers: &Layers<'_>, own: &Settings, name: &str) -> Value {
     key(Scope::Group, name).and_then(|key| layers.own(key, own)).expect("the key has a default")
 }
 
+fn dead_letter_topic(layers: &Layers<'_>, own: &Settings) -> Option<String> {
+    Some(group_value(layers, own, DEAD_LETTER_TOPIC).to_string()).filter(|name| !name.is_empty())
+}
+
+fn broker_value(layers: &Layers<'_>, name: &str) -> Value {
+    key(Scope::Broker, name).and_then(|key| layers.broker(key)).expect("the key has a default")
+}
+
 fn broker_number(layers: &Layers<'_>, name: &str) -> u32 {
-    number(key(Scope::Broker, name).and_then(|key| layers.broker(key)).expect("the key has a default"))
+    number(broker_value(layers, name))
 }
 
 fn number(value: Value) -> u32 {

@@ -1,4 +1,4 @@
-//! The broker configs of Kafka 4.3 that klog accepts without implementing them. A row in `keys.rs` takes precedence over these lists.
+//! The broker configs of Kafka 4.4 that klog accepts without implementing them. A row in `keys.rs` takes precedence over these lists.
 
 use std::sync::LazyLock;
 
@@ -10,9 +10,11 @@ const IGNORED: &[(Kind, &str)] = &[
     (Kind::Boolean, "
         controller.quorum.auto.join.enable follower.fetch.last.tiered.offset.enable sasl.oauthbearer.assertion.claim.jti.include
         ssl.allow.dn.changes ssl.allow.san.changes transaction.two.phase.commit.enable unstable.api.versions.enable
-        unstable.feature.versions.enable"),
+        unstable.feature.versions.enable group.consumer.assignor.offload.enable group.share.assignor.offload.enable
+        group.streams.assignor.offload.enable sasl.oauthbearer.allow.unverified.audience sasl.oauthbearer.allow.unverified.issuer"),
     (Kind::Class, "
-        sasl.client.callback.handler.class sasl.login.callback.handler.class sasl.login.class sasl.oauthbearer.jwt.retriever.class"),
+        sasl.client.callback.handler.class sasl.login.callback.handler.class sasl.login.class sasl.oauthbearer.jwt.retriever.class
+        group.streams.topology.description.plugin.class"),
     (Kind::Double, "
         log.cleaner.io.buffer.load.factor remote.log.manager.task.retry.jitter sasl.kerberos.ticket.renew.jitter
         sasl.kerberos.ticket.renew.window.factor sasl.login.refresh.window.factor sasl.login.refresh.window.jitter"),
@@ -49,9 +51,12 @@ const IGNORED: &[(Kind, &str)] = &[
         share.coordinator.load.buffer.size share.coordinator.snapshot.update.records.per.snapshot
         share.coordinator.state.topic.compression.codec share.coordinator.state.topic.prune.interval.ms
         share.coordinator.state.topic.segment.bytes share.coordinator.threads share.coordinator.write.timeout.ms
-        share.fetch.purgatory.purge.interval.requests telemetry.max.bytes transaction.state.log.load.buffer.size"),
+        share.fetch.purgatory.purge.interval.requests telemetry.max.bytes transaction.state.log.load.buffer.size
+        group.streams.max.warmup.replicas group.streams.min.task.offset.interval.ms group.streams.num.warmup.replicas
+        group.streams.task.offset.interval.ms max.decompressed.message.bytes"),
     (Kind::List, "
-        cordoned.log.dirs early.start.listeners group.share.assignors kafka.metrics.reporters sasl.kerberos.principal.to.local.rules"),
+        cordoned.log.dirs early.start.listeners group.share.assignors kafka.metrics.reporters sasl.kerberos.principal.to.local.rules
+        group.streams.assignors group.streams.rack.aware.assignment.tags"),
     (Kind::Long, "
         controller.performance.always.log.threshold.ms controller.performance.sample.period.ms delegation.token.expiry.check.interval.ms
         delegation.token.expiry.time.ms delegation.token.max.lifetime.ms internal.metadata.delete.delay.millis
@@ -62,7 +67,8 @@ const IGNORED: &[(Kind, &str)] = &[
         remote.log.manager.task.retry.backoff.ms sasl.kerberos.min.time.before.relogin sasl.login.retry.backoff.max.ms
         sasl.login.retry.backoff.ms sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms
         sasl.oauthbearer.jwks.endpoint.retry.backoff.ms server.max.startup.time.ms socket.connection.setup.timeout.max.ms
-        socket.connection.setup.timeout.ms unclean.leader.election.interval.ms"),
+        socket.connection.setup.timeout.ms unclean.leader.election.interval.ms group.streams.acceptable.recovery.lag
+        log.remote.copy.lag.bytes log.remote.copy.lag.ms"),
     (Kind::Password, "
         sasl.oauthbearer.assertion.private.key.passphrase sasl.oauthbearer.client.credentials.client.secret"),
     (Kind::Short, "
@@ -75,7 +81,8 @@ const IGNORED: &[(Kind, &str)] = &[
         sasl.oauthbearer.assertion.claim.iss sasl.oauthbearer.assertion.claim.sub sasl.oauthbearer.assertion.file
         sasl.oauthbearer.assertion.private.key.file sasl.oauthbearer.assertion.template.file
         sasl.oauthbearer.client.credentials.client.id sasl.oauthbearer.scope sasl.oauthbearer.scope.claim.name
-        sasl.oauthbearer.sub.claim.name sasl.oauthbearer.token.endpoint.url ssl.keymanager.algorithm ssl.secure.random.implementation"),
+        sasl.oauthbearer.sub.claim.name sasl.oauthbearer.token.endpoint.url ssl.keymanager.algorithm ssl.secure.random.implementation
+        group.share.dlq.manager.class.name"),
 ];
 
 /// Keys that plug Java code into a security decision. They must be empty or have one of these values, which describe what klog does.

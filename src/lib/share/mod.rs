@@ -18,9 +18,10 @@ mod window;
 
 pub use error::ShareError;
 pub use groups::{Environment, Heartbeat, ShareGroup, ShareGroups};
-pub use offsets::{lag, truncate};
-pub use partition::{AcquireParams, SharePartition, validate_acknowledgements};
+pub use offsets::{deliverable, is_archiving, lag, truncate};
+pub use partition::{AcquireParams, DeadLetters, SharePartition, validate_acknowledgements};
 pub use sessions::{CLOSE_EPOCH, OPEN_EPOCH, SessionKey, SessionUpdate, ShareSessions};
+pub use window::Cause;
 
 /// A topic id and a partition index.
 pub type PartitionId = (crate::types::TopicId, i32);

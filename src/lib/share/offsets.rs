@@ -1,6 +1,7 @@
 //! Durable share-partition state at the coordinator: loads and stores by partition leaders, and changes by administrators.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use super::groups::{Environment, ShareGroup, ShareGroups, group_record};
 use super::{PartitionId, ShareError};
@@ -12,7 +13,11 @@ use crate::wire::share_records::{ShareRecord, StateKey, StateValue};
 impl ShareGroups {
     /// Executes a partition leader's request to load or store its state. A load returns the state, with a new state epoch.
     pub fn execute(&mut self, env: &mut dyn Environment, operation: StateOperation) -> Result<Option<PartitionState>, ShareError> {
-        let StateOperation { group_id, topic_id, partition, leader_epoch, state } = operation;
+        let StateOperation { group_id, topic_id, partition, leader_epoch, state, supports_dead_letters } = operation;
+        if !supports_dead_letters && env.config(&group_id).has_dead_letter_topic {
+            // This leader would archive records without writing dead letters. It retries until it is upgraded or replaced.
+            return Err(ShareError::Unavailable);
+        }
         let group = self.get(&group_id).ok_or(ShareError::NoState)?;
         let stored = group.partitions.get(&(topic_id, partition));
         let record = |state| vec![state_record(&group_id, (topic_id, partition), Some(StateValue { leader_epoch, state }))];
@@ -98,6 +103,25 @@ pub fn lag(state: &PartitionState, end_offset: i64) -> Option<i64> {
         from = range.end_offset;
     }
     Some(lag.max(0))
+}
+
+/// Returns the ranges of offsets below `end_offset` that a member may still receive, in order.
+pub fn deliverable(state: &PartitionState, end_offset: i64) -> Vec<Range<i64>> {
+    let (mut ranges, mut from) = (Vec::new(), state.start_offset);
+    for range in &state.ranges {
+        if range.delivery_count >= 0 && range.dead_letter_cause == 0 {
+            ranges.push(from..range.end_offset.min(end_offset));
+        }
+        from = range.end_offset;
+    }
+    ranges.push(from..end_offset);
+    ranges.retain(|range| !range.is_empty());
+    ranges
+}
+
+/// Returns whether any record waits for the dead-letter topic.
+pub fn is_archiving(state: &PartitionState) -> bool {
+    state.ranges.iter().any(|range| range.dead_letter_cause != 0)
 }
 
 /// Drops the state of offsets from `log_end` on, which is where `state.log_epoch` ends in the leader's log. After an unclean election

@@ -1,16 +1,18 @@
 //! One group's delivery state in one partition, at the partition's leader.
 //!
 //! ```text
-//!  Available ── acquire ──► Acquired ── accept, reject, gap, or a release at the delivery limit ──► Complete
-//!      ▲                       │
-//!      └───────────────────────┘ release, lock expiry, end of the share session
+//!  Available ── acquire ──► Acquired ── accept, gap ──────────────────────────────────────────────► Complete
+//!      ▲                     │   │                                                                     ▲
+//!      └────── release ──────┘   └─ reject, or a release at the delivery limit ──► Archiving ── written ┘
 //! ```
+//!
+//! Lock expiry and the end of a share session also release records. A group without a dead-letter topic skips `Archiving`.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::ShareError;
-use super::window::{Delivery, Status, Window};
+use super::window::{Cause, Delivery, Status, Window};
 use crate::config::share::ShareConfig;
 use crate::types::Tick;
 use crate::wire::api::k78_share_fetch::{AcknowledgementBatch, AcquiredRecords};
@@ -18,6 +20,7 @@ use crate::wire::api::k30004_share_state::{PartitionState, StateRange};
 
 const GAP: i8 = 0;
 const RELEASE: i8 = 2;
+const REJECT: i8 = 3;
 const RENEW: i8 = 4;
 /// How far a large batch may extend the window past `share.partition.max.record.locks`. It bounds the size of a snapshot.
 const OVERSHOOT_MAX: i64 = 10_000;
@@ -47,15 +50,25 @@ pub struct ReadPlan {
     end_max: i64,
 }
 
+/// Consecutive offsets that wait to be written to the dead-letter topic.
+#[derive(Clone, Debug)]
+pub struct DeadLetters {
+    pub offsets: Range<i64>,
+    pub delivery_count: i16,
+    pub cause: Cause,
+}
+
 impl SharePartition {
     /// Restores a loaded state, which must have a start offset.
     pub fn new(state: &PartitionState) -> SharePartition {
         let mut window = Window::new(state.start_offset);
         for range in &state.ranges {
             window.update(window.end()..range.end_offset, |offsets, delivery| {
-                *delivery = match range.delivery_count {
-                    ..0 => Delivery::COMPLETE,
-                    count => Delivery { status: Status::Available, count, batch_len: offsets.end - offsets.start },
+                let cause = [Cause::Rejected, Cause::DeliveryLimit].into_iter().find(|cause| *cause as i8 == range.dead_letter_cause);
+                *delivery = match (range.delivery_count, cause) {
+                    (..0, _) => Delivery::COMPLETE,
+                    (count, Some(cause)) => Delivery { status: Status::Archiving(cause), count, batch_len: 0 },
+                    (count, None) => Delivery { status: Status::Available, count, batch_len: offsets.end - offsets.start },
                 };
             });
         }
@@ -76,13 +89,14 @@ impl SharePartition {
     pub fn snapshot(&self) -> PartitionState {
         let mut ranges: Vec<StateRange> = Vec::new();
         for run in self.window.runs() {
-            let delivery_count = match run.delivery.status {
-                Status::Available => run.delivery.count,
-                Status::Acquired { .. } => run.delivery.count - 1,
-                Status::Complete => -1,
+            let (delivery_count, dead_letter_cause) = match run.delivery.status {
+                Status::Available => (run.delivery.count, 0),
+                Status::Acquired { .. } => (run.delivery.count - 1, 0),
+                Status::Archiving(cause) => (run.delivery.count, cause as i8),
+                Status::Complete => (-1, 0),
             };
-            ranges.pop_if(|last| last.delivery_count == delivery_count);
-            ranges.push(StateRange { end_offset: run.offsets.end, delivery_count });
+            ranges.pop_if(|last| (last.delivery_count, last.dead_letter_cause) == (delivery_count, dead_letter_cause));
+            ranges.push(StateRange { end_offset: run.offsets.end, delivery_count, dead_letter_cause });
         }
         ranges.pop_if(|last| last.delivery_count == 0);
         PartitionState {
@@ -161,6 +175,24 @@ impl SharePartition {
         self.window.compact();
     }
 
+    /// Returns the records that wait for the dead-letter topic, in offset order.
+    pub fn dead_letters(&self) -> Vec<DeadLetters> {
+        let waiting = self.window.runs().iter().filter_map(|run| {
+            let Status::Archiving(cause) = run.delivery.status else { return None };
+            Some(DeadLetters { offsets: run.offsets.clone(), delivery_count: run.delivery.count, cause })
+        });
+        waiting.collect()
+    }
+
+    /// Archives the offsets below `end` in `written`, which is an earlier result of [`SharePartition::dead_letters`].
+    pub fn archive_dead_letters(&mut self, written: &[DeadLetters], end: i64) {
+        for letters in written {
+            self.window.update(letters.offsets.start..letters.offsets.end.min(end), |_, delivery| *delivery = Delivery::COMPLETE);
+        }
+        self.sequence += 1;
+        self.window.compact();
+    }
+
     /// Applies all of the batches or none. They must have passed [`validate_acknowledgements`]. Offsets below the start are ignored.
     ///
     /// Returns the sequence that must be stored before the response is sent. Renewals need none, because locks are not durable.
@@ -197,6 +229,7 @@ impl SharePartition {
                 self.window.update(first..end, |_, delivery| match same[0] {
                     RENEW => delivery.status = lock(now, member, config),
                     RELEASE => release(delivery, config),
+                    REJECT => give_up(delivery, Cause::Rejected, config),
                     _ => *delivery = Delivery::COMPLETE,
                 });
                 self.sequence += i64::from(same[0] != RENEW);
@@ -269,10 +302,17 @@ fn lock(now: Tick, member: &Arc<str>, config: &ShareConfig) -> Status {
 
 fn release(delivery: &mut Delivery, config: &ShareConfig) {
     if delivery.count >= config.deliveries_max {
-        *delivery = Delivery::COMPLETE;
+        give_up(delivery, Cause::DeliveryLimit, config);
     } else {
         delivery.status = Status::Available;
     }
+}
+
+fn give_up(delivery: &mut Delivery, cause: Cause, config: &ShareConfig) {
+    *delivery = match config.has_dead_letter_topic {
+        true => Delivery { status: Status::Archiving(cause), count: delivery.count, batch_len: 0 },
+        false => Delivery::COMPLETE,
+    };
 }
 
 fn is_held_by(status: &Status, id: &str) -> bool {
@@ -282,6 +322,6 @@ fn is_held_by(status: &Status, id: &str) -> bool {
 fn expiry(status: &Status) -> Option<Tick> {
     match status {
         Status::Acquired { until, .. } => Some(*until),
-        Status::Available | Status::Complete => None,
+        Status::Available | Status::Archiving(_) | Status::Complete => None,
     }
 }

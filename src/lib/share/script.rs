@@ -47,6 +47,8 @@ struct TestEnvironment {
     config: ShareConfig,
     topics: BTreeMap<String, usize>,
     is_log_broken: bool,
+    /// Whether the partition's leader is a release without dead-letter topics.
+    is_leader_old: bool,
     log: Vec<(Bytes, Option<Bytes>)>,
 }
 
@@ -67,6 +69,8 @@ impl World {
         match *words {
             ["set", "deliveries", n] => self.env.config.deliveries_max = number(n),
             ["set", "locks", n] => self.env.config.locks_max = number(n),
+            ["set", "dead-letters", state] => self.env.config.has_dead_letter_topic = state == "on",
+            ["set", "leader", release] => self.env.is_leader_old = release == "old",
             ["set", "members", n] => self.env.config.members_max = number(n),
             ["set", "log", state] => self.env.is_log_broken = state == "broken",
             ["topic", name, count] => _ = self.env.topics.insert(name.to_owned(), number(count)),
@@ -89,6 +93,7 @@ impl World {
                 validate_acknowledgements(&batches, true)?;
                 self.partition.acknowledge(now, &member.into(), &batches, &config)?;
             }
+            ["written", end] => self.partition.archive_dead_letters(&self.partition.dead_letters(), number(end)),
             ["close", member] => self.partition.release_member(member, &config),
             ["log-start", offset] => self.partition.archive(0..number(offset)),
             ["wait", ms] => {
@@ -123,8 +128,15 @@ impl World {
 
     fn at_coordinator(&mut self, words: &[&str]) -> Result<String, ShareError> {
         let World { env, groups, partition, .. } = self;
-        let topic_id = topic_id("t");
-        let operation = |epoch, state| StateOperation { group_id: "g".into(), topic_id, partition: 0, leader_epoch: number(epoch), state };
+        let (topic_id, supports_dead_letters) = (topic_id("t"), !env.is_leader_old);
+        let operation = |epoch, state| StateOperation {
+            group_id: "g".into(),
+            topic_id,
+            partition: 0,
+            leader_epoch: number(epoch),
+            state,
+            supports_dead_letters,
+        };
         match *words {
             ["heartbeat", member, epoch, ref topics @ ..] => {
                 let subscribed_topic_names = (!topics.is_empty()).then(|| topics.iter().map(|topic| topic.to_string()).collect());
@@ -219,6 +231,8 @@ fn dump(groups: &ShareGroups) -> Option<String> {
 fn show(state: &PartitionState) -> String {
     let ranges = state.ranges.iter().map(|range| match range.delivery_count {
         -1 => format!(", complete to {}", range.end_offset - 1),
+        count if range.dead_letter_cause == Cause::Rejected as i8 => format!(", rejected x{count} to {}", range.end_offset - 1),
+        count if range.dead_letter_cause != 0 => format!(", exhausted x{count} to {}", range.end_offset - 1),
         count => format!(", x{count} to {}", range.end_offset - 1),
     });
     format!("start {}{}", state.start_offset, String::from_iter(ranges))

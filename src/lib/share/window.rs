@@ -13,8 +13,17 @@ pub enum Status {
         member: Arc<str>,
         until: Tick,
     },
+    /// Waits to be written to the dead-letter topic.
+    Archiving(Cause),
     /// Acknowledged or archived. The two differ in nothing that a client can observe.
     Complete,
+}
+
+/// Why a record goes to the dead-letter topic. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    Rejected = 1,
+    DeliveryLimit = 2,
 }
 
 /// The state of one offset.

@@ -200,6 +200,7 @@ impl Server {
         self.spawn("a checkpoint", maintenance.clone().checkpoints().boxed());
         self.spawn("a checkpoint", maintenance.clone().offset_checkpoints().boxed());
         self.spawn("the group coordinator", node.group_service.clone().run().boxed());
+        self.spawn("dead-letter recovery", node.share_service.clone().resume_dead_letters().boxed());
         self.spawn("the transaction coordinator", node.txn_service.clone().run().boxed());
         self.spawn("replication", wiring::replicator(&node).run().boxed());
     }

@@ -19,8 +19,8 @@ pub const FEATURES: &[Feature] = &[
     Feature { name: "group.version", min: 0, max: 1, level: 1 },
     // Only informational: tools derive a cluster's version from it, and 30 is Kafka 4.3.
     Feature { name: "metadata.version", min: 7, max: 30, level: 30 },
-    // Share groups (KIP-932).
-    Feature { name: "share.version", min: 0, max: 1, level: 1 },
+    // Share groups (KIP-932). Level 2 adds dead-letter topics (KIP-1191).
+    Feature { name: "share.version", min: 0, max: 2, level: 2 },
     // At level 2, each transaction bumps the producer epoch, and the broker adds partitions implicitly (KIP-890).
     Feature { name: "transaction.version", min: 0, max: 2, level: 2 },
 ];

@@ -40,6 +40,8 @@ pub(crate) enum Incident {
     CommittedTruncated { tp: TopicPartition, cut: Range<Offset>, committed: Offset },
     #[error("removed member {member:.255} from group '{group:.255}': {}", removal_reason(*why))]
     MemberRemoved { group: GroupId, member: String, why: Expulsion },
+    #[error("{tp}: share group '{group:.255}' holds its failed records until it can write them to '{topic}': {why}")]
+    DeadLettersBlocked { group: GroupId, tp: TopicPartition, topic: String, why: String },
     #[error("aborted the transaction of '{id:.255}': it was open for longer than transaction.timeout.ms ({timeout_ms})")]
     TransactionTimedOut { id: TransactionalId, timeout_ms: i32 },
     /// Omits the user name, because it may be a password that was typed into the wrong field.
@@ -63,6 +65,7 @@ impl Incident {
             Incident::Truncated { .. } => (Level::INFO, "log_truncated"),
             Incident::CommittedTruncated { .. } => (Level::WARN, "committed_records_truncated"),
             Incident::MemberRemoved { .. } => (Level::WARN, "member_removed"),
+            Incident::DeadLettersBlocked { .. } => (Level::WARN, "dead_letters_blocked"),
             Incident::TransactionTimedOut { .. } => (Level::WARN, "transaction_timeout"),
             Incident::WrongPassword { .. } => (Level::WARN, "authentication_failed"),
             Incident::AuthenticationFailed { .. } => (Level::WARN, "authentication_failed"),

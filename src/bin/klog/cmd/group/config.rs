@@ -1,6 +1,6 @@
 //! `klog group config`.
 
-use klog::client::{AlterConfig, AlterOp};
+use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ErrorCode, Topics};
 use serde_json::json;
 
 use crate::args::{self, KeyValue};
@@ -11,6 +11,10 @@ use crate::error::hints::shell_quote;
 use crate::error::{self, Failure};
 use crate::output::report::{Report, or_dash};
 use crate::session::Session;
+
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+const DEAD_LETTER_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
 
 #[derive(clap::Args)]
 struct GetArgs {
@@ -59,8 +63,10 @@ fn get_command() -> Subcommand {
 }
 
 fn set_command() -> Subcommand {
-    Subcommand::new("set", "Set group configs", set)
-        .examples(&[("klog group config set workers share.delivery.count.limit=10", "Deliver each record up to ten times")])
+    Subcommand::new("set", "Set group configs", set).examples(&[
+        ("klog group config set workers share.delivery.count.limit=10", "Deliver each record up to ten times"),
+        ("klog group config set workers errors.deadletterqueue.topic.name=dlq.jobs", "Write failed records to a dead-letter topic"),
+    ])
 }
 
 fn unset_command() -> Subcommand {
@@ -93,6 +99,7 @@ fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn alter(ctx: &Context, group: &str, values: Vec<(&str, Option<&str>)>, dry_run: bool) -> anyhow::Result<()> {
     let (mut changes, mut report) = (Vec::new(), Report::new(ctx.out, "configs", &["setting", "value"]));
+    let topic = values.iter().find(|(key, _)| *key == DEAD_LETTER_TOPIC).and_then(|(_, value)| value.map(str::trim));
     for (key, value) in values {
         changes.push(AlterConfig { name: key.to_owned(), op: value.map_or(AlterOp::Delete, |value| AlterOp::Set(value.to_owned())) });
         report.add(vec![key.to_owned(), or_dash(value)], json!({ "name": key, "value": value }));
@@ -101,5 +108,33 @@ fn alter(ctx: &Context, group: &str, values: Vec<(&str, Option<&str>)>, dry_run:
     session
         .block_on(session.client.admin().alter_group_configs(group, &changes, dry_run))
         .map_err(|error| error::from_config_request(error, None, assigned_values(&changes)))?;
+    if let Some(problem) = topic.filter(|topic| !topic.is_empty()).and_then(|topic| dead_letter_problem(&session, topic)) {
+        ctx.out.warn(format!("the group cannot write dead letters: {problem}"));
+    }
     report.finish()
+}
+
+/// Explains why brokers will not write dead letters to `topic`. They accept the config regardless, and only log the problem.
+/// Errors are ignored, because a user may be allowed to alter the group but not to describe the topic or the brokers.
+fn dead_letter_problem(session: &Session, topic: &str) -> Option<String> {
+    let admin = session.client.admin();
+    let value = |entries: &[ConfigEntry], name: &str| entries.iter().find(|entry| entry.name == name)?.value.clone();
+    let broker = *session.block_on(admin.live_metadata(Topics::None)).ok()?.brokers.keys().next()?;
+    let broker_configs = session.block_on(admin.try_configs_of(ConfigResource::broker(broker), false)).unwrap_or_default();
+    if let Some(prefix) = value(&broker_configs, DEAD_LETTER_PREFIX).filter(|prefix| !topic.starts_with(prefix)) {
+        return Some(format!("the topic's name must start with '{prefix}' ({DEAD_LETTER_PREFIX})"));
+    }
+    let fix = match session.block_on(admin.topic_configs(topic)) {
+        Ok(entries) if value(&entries, DEAD_LETTERS_ENABLE)? == "false" => {
+            format!("does not accept them; run: klog topic config set {}", shell_quote(topic))
+        }
+        Err(error)
+            if error.code() == Some(ErrorCode::UnknownTopicOrPartition)
+                && value(&broker_configs, "errors.deadletterqueue.auto.create.topics.enable")? == "false" =>
+        {
+            format!("does not exist; run: klog topic create {} -c", shell_quote(topic))
+        }
+        Ok(_) | Err(_) => return None,
+    };
+    Some(format!("topic '{topic}' {fix} {DEAD_LETTERS_ENABLE}=true"))
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::share::{PartitionId, ShareGroup, lag};
+use crate::share::{PartitionId, ShareGroup};
 use crate::types::TopicId;
 use crate::wire::api::k90_describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup, RequestTopic, ResponseGroup, ResponsePartition,
@@ -30,7 +30,7 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeShareGroupOffs
 /// An unknown group, topic or partition has no start offset, which is not an error. Lag is unknown while a partition has no leader.
 async fn describe(cx: &Context, id: &str, topics: Option<Vec<RequestTopic>>) -> Result<Vec<ResponseTopic>, Failure> {
     cx.may(AclOperation::Describe, AclResource::Group(id))?;
-    let states = cx.node.group_service.with_share_groups(id, |groups, _| Ok(groups.get(id).map(states_of).unwrap_or_default())).await?;
+    let mut states = cx.node.group_service.with_share_groups(id, |groups, _| Ok(groups.get(id).map(states_of).unwrap_or_default())).await?;
     let image = cx.node.image();
     let topics = topics.unwrap_or_else(|| {
         let named = |(topic_id, partitions)| Some(RequestTopic { topic_name: image.topic_by_id(topic_id)?.name.to_string(), partitions });
@@ -38,7 +38,8 @@ async fn describe(cx: &Context, id: &str, topics: Option<Vec<RequestTopic>>) -> 
         all.filter(|topic| cx.has_right(AclOperation::Describe, AclResource::Topic(&topic.topic_name))).collect()
     });
     let requested: BTreeSet<TopicId> = topics.iter().filter_map(|topic| Some(image.topic(&topic.topic_name)?.id)).collect();
-    let ends = cx.node.share_service.end_offsets(states.keys().copied().filter(|(topic, _)| requested.contains(topic)).collect()).await;
+    states.retain(|(topic, _), _| requested.contains(topic));
+    let lags = cx.node.share_service.lags(id, &states).await;
     let describe_topic = |RequestTopic { topic_name, partitions }| {
         let denied = cx.may(AclOperation::Describe, AclResource::Topic(&topic_name)).err();
         let topic_id = image.topic(&topic_name).filter(|_| denied.is_none()).map_or(TopicId::ZERO, |topic| topic.id);
@@ -48,7 +49,7 @@ async fn describe(cx: &Context, id: &str, topics: Option<Vec<RequestTopic>>) -> 
                 partition_index: index,
                 start_offset: stored.map_or(-1, |stored| stored.state.start_offset),
                 leader_epoch: stored.map_or(0, |stored| stored.leader_epoch),
-                lag: stored.zip(ends.get(&(topic_id, index))).and_then(|(stored, end)| lag(&stored.state, *end)).unwrap_or(-1),
+                lag: lags.get(&(topic_id, index)).copied().unwrap_or(-1),
                 error_code: denied.map_or(0, |code| code.code()),
                 error_message: None,
             }

@@ -57,6 +57,15 @@ impl GroupService {
         Ok(result)
     }
 
+    /// Reads the share groups of the coordinators on this node that have loaded.
+    pub fn read_loaded_share_groups(&self, read: &mut dyn FnMut(&ShareGroups)) {
+        for coordinator in self.groups.coordinators.all() {
+            if let Ok(state) = coordinator.lock() {
+                read(&state.core.share);
+            }
+        }
+    }
+
     /// Reads the consumer groups and share groups of every coordinator on this node.
     pub async fn read_all_groups(self: &Arc<Self>, mut read: impl FnMut(&Groups, &ShareGroups)) -> Result<(), Unavailable> {
         for coordinator in self.groups.coordinators.ensure_all(self) {

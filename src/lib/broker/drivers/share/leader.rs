@@ -1,5 +1,7 @@
 //! One share-partition at its leader. Requests change it inline, and its task loads it and stores each change at the coordinator.
+//! That task also writes its dead letters.
 
+use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,20 +12,25 @@ use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::storage::partition::{Partition, PartitionOffsets};
 use crate::broker::storage::watch::Waiter;
+use crate::broker::telemetry::incidents::Incident;
 use crate::config::share::{OffsetReset, ShareConfig};
-use crate::share::{PartitionId, ShareError, SharePartition, truncate};
+use crate::share::{DeadLetters, PartitionId, ShareError, SharePartition, truncate};
 use crate::types::{Clock as _, GroupId, LeaderEpoch, Offset, Tick, WallMs};
 use crate::wire::api::k78_share_fetch::AcknowledgementBatch;
 use crate::wire::api::k30004_share_state::{PartitionState, StateOperation};
 
 use super::ShareService;
+use super::scan::Source;
 
 /// How often the task checks that its state epoch is still valid, and expires locks that no request has noticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// A share-partition without locks is unloaded after this long without a fetch.
+/// A share-partition without locks or dead letters is unloaded after this long without a fetch.
 const IDLE_MS_MAX: u64 = 30_000;
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
+/// A failure to write dead letters is logged once it has lasted this long, so that leader changes are not, and then at an interval.
+const WARN_AFTER: Duration = Duration::from_secs(2);
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A share-partition during one leader epoch. Its lock comes before the partition's.
 pub struct ShareLeader {
@@ -33,6 +40,8 @@ pub struct ShareLeader {
     state: Mutex<State>,
     /// Wakes the task when there is a change to store.
     changed: Notify,
+    /// Wakes the task when there may be new dead letters.
+    archiving: Notify,
 }
 
 #[derive(Default)]
@@ -82,7 +91,7 @@ impl Drop for QueuedFetch {
 
 impl ShareLeader {
     pub(super) fn new(key: (GroupId, PartitionId), partition: Arc<Partition>, epoch: LeaderEpoch) -> ShareLeader {
-        ShareLeader { key, partition, epoch, state: Mutex::default(), changed: Notify::new() }
+        ShareLeader { key, partition, epoch, state: Mutex::default(), changed: Notify::new(), archiving: Notify::new() }
     }
 
     /// Pauses acquisitions until the coordinator has confirmed the state epoch. The group's offsets may have been reset while it was empty.
@@ -118,10 +127,7 @@ impl ShareLeader {
     ) -> Result<oneshot::Receiver<()>, ShareError> {
         let acknowledge = |loaded: &mut Loaded| {
             let sequence = loaded.partition.acknowledge(now, member, batches, config)?;
-            let (sender, receiver) = oneshot::channel();
-            loaded.unconfirmed.push((sequence, sender));
-            loaded.confirm();
-            Ok(receiver)
+            Ok(loaded.when_stored(sequence))
         };
         self.change(&mut self.state.locked(), now, config, acknowledge).unwrap_or(Err(ShareError::NotAcquired))
     }
@@ -137,6 +143,9 @@ impl ShareLeader {
         let result = change(loaded);
         if loaded.partition.sequence() != before {
             self.changed.notify_one();
+            if config.has_dead_letter_topic {
+                self.archiving.notify_one();
+            }
             state.queue.first().inspect(|first| first.wake());
         }
         Some(result)
@@ -148,7 +157,11 @@ impl ShareLeader {
             if let Err(error) = self.load(&service).await {
                 break error;
             }
-            match self.store_changes(&service).await {
+            let result = tokio::select! {
+                result = self.store_changes(&service) => result,
+                never = self.write_dead_letters(&service) => match never {},
+            };
+            match result {
                 Ok(()) => return,
                 Err(_) => self.state.locked().loaded = None,
             }
@@ -223,6 +236,49 @@ impl ShareLeader {
         }
     }
 
+    /// Writes one batch of dead letters at a time, and then archives their records. A failed write is retried for as long as it takes.
+    async fn write_dead_letters(&self, service: &ShareService) -> Infallible {
+        let (group, runtime) = (&self.key.0, &service.groups.runtime);
+        let source = Source { partition: self.partition.clone(), epoch: self.epoch };
+        let (mut backoff, mut warn_at) = (BACKOFF_MIN, None);
+        loop {
+            let Some((letters, stored)) = self.dead_letters() else {
+                self.archiving.notified().await;
+                continue;
+            };
+            // Until the state is stored, another leader can deliver these records again, and a member can accept them.
+            if stored.await.is_err() {
+                continue;
+            }
+            match service.write_dead_letters(group, &source, &letters).await {
+                Ok(end) => {
+                    self.update(runtime.clock.tick(), &service.groups.share_config(group), |share| {
+                        share.archive_dead_letters(&letters, end)
+                    });
+                    (backoff, warn_at) = (BACKOFF_MIN, None);
+                }
+                Err((topic, why)) => {
+                    let now = Instant::now();
+                    if now >= *warn_at.get_or_insert(now + WARN_AFTER) {
+                        warn_at = Some(now + WARN_INTERVAL);
+                        let incident = Incident::DeadLettersBlocked { group: group.clone(), tp: self.partition.tp().clone(), topic, why };
+                        runtime.partitions.notices().log_incident(&incident);
+                    }
+                    tokio::time::sleep(backoff).await;
+                    backoff = BACKOFF_MAX.min(backoff * 2);
+                }
+            }
+        }
+    }
+
+    /// Returns the waiting dead letters, if there are any, and a receiver that completes once their state is stored.
+    fn dead_letters(&self) -> Option<(Vec<DeadLetters>, oneshot::Receiver<()>)> {
+        let mut state = self.state.locked();
+        let loaded = state.loaded.as_mut()?;
+        let (letters, sequence) = (loaded.partition.dead_letters(), loaded.partition.sequence());
+        (!letters.is_empty()).then(|| (letters, loaded.when_stored(sequence)))
+    }
+
     fn unstored(&self) -> Option<PartitionState> {
         self.state.locked().loaded.as_ref().filter(|loaded| loaded.is_dirty()).map(|loaded| loaded.partition.snapshot())
     }
@@ -238,7 +294,8 @@ impl ShareLeader {
     /// Retries a load or store until the coordinator decides it, or the leader epoch ends.
     async fn execute(&self, service: &Arc<ShareService>, state: Option<PartitionState>) -> Result<Option<PartitionState>, ShareError> {
         let (group_id, (topic_id, partition)) = (self.key.0.to_string(), self.key.1);
-        let operation = StateOperation { group_id, topic_id, partition, leader_epoch: self.epoch.get(), state };
+        let operation =
+            StateOperation { group_id, topic_id, partition, leader_epoch: self.epoch.get(), state, supports_dead_letters: true };
         let mut backoff = BACKOFF_MIN;
         loop {
             if let result @ (Ok(_) | Err(ShareError::FencedState | ShareError::NoState)) = service.execute(operation.clone()).await {
@@ -260,8 +317,7 @@ impl ShareLeader {
 
     fn unload_if_idle(self: &Arc<Self>, service: &ShareService, now: Tick) -> bool {
         let mut state = self.state.locked();
-        let is_idle = state.is_unused(now)
-            && state.loaded.take_if(|loaded| !loaded.is_dirty() && loaded.partition.next_deadline().is_none()).is_some();
+        let is_idle = state.is_unused(now) && state.loaded.take_if(|loaded| loaded.is_settled()).is_some();
         if is_idle {
             // A fetch that found this leader a moment ago gets a retriable error.
             state.failure = Some(ShareError::FencedState);
@@ -288,6 +344,18 @@ impl State {
 impl Loaded {
     fn is_dirty(&self) -> bool {
         self.stored_sequence < self.partition.sequence()
+    }
+
+    fn is_settled(&self) -> bool {
+        !self.is_dirty() && self.partition.next_deadline().is_none() && self.partition.dead_letters().is_empty()
+    }
+
+    /// Returns a receiver that completes once `sequence` is stored.
+    fn when_stored(&mut self, sequence: i64) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.unconfirmed.push((sequence, sender));
+        self.confirm();
+        receiver
     }
 
     /// Completes the acknowledgements that are stored, and forgets those whose requests have ended.

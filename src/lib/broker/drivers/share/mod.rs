@@ -1,7 +1,10 @@
-//! The partition leader's side of share groups: share sessions, and the share-partitions in use. It runs no task until one is used.
+//! The partition leader's side of share groups: share sessions, and the share-partitions in use.
 
+mod dead_letters;
 mod leader;
 mod remote;
+mod reports;
+mod scan;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

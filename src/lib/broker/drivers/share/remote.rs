@@ -19,23 +19,24 @@ use super::ShareService;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Keeps a request and its response far below the frame limit, even with the largest snapshots.
-const OPERATIONS_PER_REQUEST_MAX: usize = 256;
+pub(super) const OPERATIONS_PER_REQUEST_MAX: usize = 256;
 const LIST_OFFSETS_VERSION: i16 = 7;
 const LATEST_TIMESTAMP: i64 = -1;
 
 impl ShareService {
-    /// Serves a partition leader's request at the coordinator.
-    pub async fn handle(&self, request: ShareStateRequest) -> ShareStateResponse {
+    /// Serves a partition leader's request at the coordinator, or a coordinator's at the leader.
+    pub async fn handle(self: &Arc<Self>, request: ShareStateRequest) -> ShareStateResponse {
         let results = join_all(request.operations.into_iter().map(|operation| self.execute_locally(operation))).await;
+        let empty_counts = self.handle_reports(request.reports).await;
         let encode = |result| match result {
             Ok(state) => StateResult { error_code: 0, state },
             Err(error) => StateResult { error_code: to_wire::share(error).code(), state: None },
         };
-        ShareStateResponse { results: results.into_iter().map(encode).collect() }
+        ShareStateResponse { results: results.into_iter().map(encode).collect(), empty_counts }
     }
 
     /// Returns the high watermarks of those partitions whose leaders respond.
-    pub async fn end_offsets(&self, partitions: Vec<PartitionId>) -> BTreeMap<PartitionId, i64> {
+    pub(super) async fn end_offsets(&self, partitions: Vec<PartitionId>) -> BTreeMap<PartitionId, i64> {
         let (image, table) = (self.groups.runtime.metadata.image(), self.groups.runtime.partitions.table());
         let (mut ends, mut requests) = (BTreeMap::new(), BTreeMap::<BrokerId, ListOffsetsRequest>::new());
         for (topic_id, index) in partitions {
@@ -85,13 +86,13 @@ impl ShareService {
         while let Some(mut queued) = self.outgoing.take(coordinator) {
             while !queued.is_empty() {
                 let (operations, senders): (Vec<_>, Vec<_>) = queued.drain(..queued.len().min(OPERATIONS_PER_REQUEST_MAX)).unzip();
-                let Some(response) = self.call(coordinator, 0, &ShareStateRequest { operations }).await else { break };
+                let Some(response) = self.call(coordinator, 0, &ShareStateRequest { operations, reports: Vec::new() }).await else { break };
                 senders.into_iter().zip(response.results).for_each(|(sender, result)| drop(sender.send(result)));
             }
         }
     }
 
-    async fn call<R: ApiRequest>(&self, to: BrokerId, version: i16, request: &R) -> Option<R::Response> {
+    pub(super) async fn call<R: ApiRequest>(&self, to: BrokerId, version: i16, request: &R) -> Option<R::Response> {
         let call = tokio::time::timeout(REQUEST_TIMEOUT, self.peers.call_dedicated(to, version, request));
         self.groups.runtime.metadata.unless_fenced(to, Box::pin(call)).await?.ok()?.ok()
     }
