@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::client::{
-    AlterOp, Client, ClientError, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, NewTopic, TopicInfo, concurrently,
+    AlterConfig, AlterOp, Client, ClientError, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, NewTopic, TopicInfo, concurrently,
 };
 use crate::config::{Layers, Scope, Settings, items};
 use crate::toolkit::{Endpoint, Reporter};
@@ -135,8 +135,29 @@ fn inherited(entry: &ConfigEntry) -> Option<String> {
     entry.synonyms.iter().find(|synonym| synonym.source != ConfigSource::Topic && synonym.value.is_some()).and_then(synonym_as_topic_value)
 }
 
+/// Returns whether `source` sets the config, even if another source takes precedence.
+pub fn is_set_by(entry: &ConfigEntry, source: ConfigSource) -> bool {
+    entry.source == source || entry.synonyms.iter().any(|synonym| synonym.source == source)
+}
+
+/// Returns whether the change lowers the retention of topics on a broker with these configs. `source` is the level that changes.
+pub fn lowers_retention(entries: &[ConfigEntry], change: &AlterConfig, source: ConfigSource) -> bool {
+    let fallbacks: &[&str] = if change.name == "log.retention.ms" { &["log.retention.minutes", "log.retention.hours"] } else { &[] };
+    let names = [change.name.as_str()].into_iter().chain(fallbacks.iter().copied());
+    let found = names.filter_map(|name| entries.iter().find(|entry| entry.name == name));
+    let mut synonyms = found.flat_map(|entry| &entry.synonyms).filter(|synonym| synonym.value.is_some());
+    let old = synonyms.clone().next().and_then(synonym_as_topic_value);
+    let new = match &change.op {
+        AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => Some(value.clone()),
+        AlterOp::Delete => synonyms.find(|synonym| synonym.source != source).and_then(synonym_as_topic_value),
+    };
+    let topic_config = change.name.strip_prefix("log.cleaner.").or_else(|| change.name.strip_prefix("log."));
+    // Assume compaction, because any topic may be compacted.
+    topic_config.zip(new.zip(old)).is_some_and(|(name, (new, old))| retains_less("compact", name, &new, &old))
+}
+
 /// Converts a broker config value to its topic equivalent, turning hours and minutes into milliseconds.
-pub fn synonym_as_topic_value(synonym: &ConfigSynonym) -> Option<String> {
+fn synonym_as_topic_value(synonym: &ConfigSynonym) -> Option<String> {
     let unit_ms = match synonym.name.rsplit('.').next() {
         Some("hours") => 3_600_000,
         Some("minutes") => 60_000,

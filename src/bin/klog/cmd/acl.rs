@@ -1,10 +1,8 @@
 //! `klog acl`: lists, adds and removes ACLs. A trailing `*` in a name makes it a prefix, and `*` alone is the wildcard.
 
-use std::net::IpAddr;
-
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use klog::client::{Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, PatternType, Permission, ResourceKind};
-use klog::types::TopicName;
+use klog::client::{Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, Permission, ResourceKind};
+use klog::toolkit::acls::{ANY, ESCAPED_STAR, USER_PREFIX, combine, display_name, principal_of, user_of};
 use serde_json::{Value, json};
 
 use crate::args;
@@ -15,12 +13,6 @@ use crate::output::report::{Report, count_of};
 use crate::session::Session;
 
 const HEADERS: &[&str] = &["user", "permission", "operation", "resource", "name", "from"];
-/// The wildcard for users, hosts and resource names.
-const ANY: &str = "*";
-/// A literal `*`. Other clients can create a literal pattern that ends with one.
-const ESCAPED_STAR: &str = "\\*";
-/// The prefix of a user principal.
-const USER_PREFIX: &str = "User:";
 
 #[derive(clap::Args)]
 struct FilterArgs {
@@ -159,44 +151,8 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
     if resources.is_empty() {
         return Err(Failure::usage("no resource specified").hint("use --topic, --group, --txn-id or --cluster").into());
     }
-    if let Some(operation) = operations.iter().find(|operation| !resources.iter().any(|(kind, _)| applies_to(**operation, *kind))) {
-        let (kind, _) = resources[0];
-        let known: Vec<&str> = kind.operations().iter().map(|operation| operation.name()).collect();
-        let failure = Failure::usage(format!("operation '{}' does not apply to a {}", operation.name(), kind.name()));
-        return Err(failure.hint(format!("valid operations for a {}: {}, all", kind.name(), known.join(", "))).into());
-    }
-    if let Some((kind, _)) = resources.iter().find(|(kind, _)| !operations.iter().any(|operation| applies_to(*operation, *kind))) {
-        let named: Vec<&str> = operations.iter().map(|operation| operation.name()).collect();
-        let failure = Failure::usage(format!("none of the given operations ({}) applies to a {}", named.join(", "), kind.name()));
-        return Err(failure.hint("add an operation for that resource, or omit the resource").into());
-    }
-    // Brokers treat a `*` in any other position literally, so the ACL would match nothing.
-    if let Some((kind, name)) =
-        resources.iter().find(|(_, name)| name.ends_with(ESCAPED_STAR) || pattern(name).0 != ANY && pattern(name).0.contains(ANY))
-    {
-        let failure = Failure::usage(format!("invalid {} pattern '{name}': * is allowed only as a trailing wildcard", kind.name()));
-        return Err(failure
-            .hint(format!("use '{}*' to match all names with that prefix", name.split(['\\', '*']).next().unwrap_or_default()))
-            .into());
-    }
-    reject_unmatchable(&users, &resources)?;
     let permission = if args.deny { Permission::Deny } else { Permission::Allow };
-    let host = args.from.as_deref().unwrap_or(ANY);
-    if host != ANY && host.parse::<IpAddr>().is_err() {
-        let failure = Failure::usage(format!("invalid --from '{host}': expected an IP address"));
-        return Err(failure.hint("use an address such as 10.0.0.7 or ::1, or omit --from to match all hosts").into());
-    }
-    let mut acls = Vec::new();
-    for principal in &users {
-        for (kind, name) in &resources {
-            let (name, pattern) = pattern(name);
-            let applicable = operations.iter().filter(|operation| applies_to(**operation, *kind));
-            acls.extend(applicable.map(|operation| {
-                let rule = AclEntry { principal: principal.clone(), host: host.to_owned(), operation: *operation, permission };
-                Acl { kind: *kind, name: name.to_owned(), pattern, rule }
-            }));
-        }
-    }
+    let acls = combine(&users, &resources, operations, args.from.as_deref().unwrap_or(ANY), permission)?;
     let mut report = Report::new(out, "acls", HEADERS);
     let session = Session::open(ctx)?;
     if args.dry_run {
@@ -212,22 +168,6 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     }
     report.finish()
-}
-
-/// Rejects users and topics that cannot match anything. A deny ACL for them would look effective without being so.
-fn reject_unmatchable(users: &[String], resources: &[(ResourceKind, &str)]) -> Result<(), Failure> {
-    let mut names = users.iter().filter_map(|user| user.strip_prefix(USER_PREFIX));
-    if let Some(user) = names.find(|user| user.is_empty() || pattern(user).1 == PatternType::Prefixed) {
-        return Err(Failure::usage(format!("invalid --user '{user}': expected a full user name"))
-            .hint("repeat --user for each user, or use --user '*' for all users"));
-    }
-    for (_, name) in resources.iter().filter(|(kind, name)| *kind == ResourceKind::Topic && *name != ANY) {
-        // `.` and `..` are invalid topic names but valid prefixes.
-        let (prefix, pattern_type) = pattern(name);
-        let name = if pattern_type == PatternType::Prefixed && matches!(prefix, "." | "..") { "x" } else { prefix };
-        TopicName::new(name).map_err(|error| Failure::usage(error.to_string()).hint("repeat --topic for each topic"))?;
-    }
-    Ok(())
 }
 
 /// Removes the ACLs that exactly match each given filter.
@@ -281,7 +221,7 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
 
 impl FilterArgs {
     fn principals(&self) -> Vec<String> {
-        self.user.iter().map(|user| if user.starts_with(USER_PREFIX) { user.clone() } else { format!("{USER_PREFIX}{user}") }).collect()
+        self.user.iter().map(|user| principal_of(user)).collect()
     }
 
     /// Returns the resources with their names as given, including any `*`.
@@ -302,35 +242,14 @@ fn has_resource(acl: &Acl, (kind, name): &(ResourceKind, &str)) -> bool {
     *kind == acl.kind && *name == display_name(acl)
 }
 
-fn display_name(acl: &Acl) -> String {
-    match (acl.pattern, pattern(&acl.name)) {
-        (PatternType::Prefixed, _) => format!("{}{ANY}", acl.name),
-        (PatternType::Literal, (prefix, PatternType::Prefixed)) => format!("{prefix}{ESCAPED_STAR}"),
-        (PatternType::Literal, (name, PatternType::Literal)) => name.to_owned(),
-    }
-}
-
 fn operation_parser() -> impl TypedValueParser<Value = AclOperation> {
     let names =
         "all read write create delete alter describe cluster-action describe-configs alter-configs idempotent-write two-phase-commit";
     PossibleValuesParser::new(names.split(' ')).try_map(|name| AclOperation::of_name(&name).ok_or("unknown operation"))
 }
 
-fn applies_to(operation: AclOperation, kind: ResourceKind) -> bool {
-    operation == AclOperation::All || kind.operations().contains(&operation)
-}
-
-/// Splits a name from the command line into an ACL's resource name and pattern type.
-fn pattern(name: &str) -> (&str, PatternType) {
-    match name.strip_suffix(ANY) {
-        Some("") | None => (name, PatternType::Literal),
-        Some(prefix) => (prefix, PatternType::Prefixed),
-    }
-}
-
 fn add_row(report: &mut Report, acl: &Acl) {
-    let user = acl.rule.principal.strip_prefix(USER_PREFIX).unwrap_or(&acl.rule.principal).to_owned();
-    let name = display_name(acl);
+    let (user, name) = (user_of(acl).to_owned(), display_name(acl));
     let AclEntry { operation, permission, host, .. } = &acl.rule;
     let words = [permission.name(), operation.name(), acl.kind.name()].map(str::to_owned);
     report.add([&[user][..], &words, &[name, host.clone()]].concat(), object(acl));

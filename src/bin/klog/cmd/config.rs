@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, concurrently};
 use klog::config::Scope as ConfigScope;
-use klog::toolkit::topic_config::{DESCRIBE_TIMEOUT, retains_less, synonym_as_topic_value};
+use klog::toolkit::topic_config::{DESCRIBE_TIMEOUT, is_set_by, lowers_retention};
 use klog::types::BrokerId;
 use serde_json::json;
 
@@ -230,10 +230,6 @@ fn fetch_configs(session: &Session, broker: Option<BrokerId>) -> BTreeMap<String
     resources.into_iter().zip(results).filter_map(|(resource, entries)| Some((resource.name, entries?))).collect()
 }
 
-fn is_set_by(entry: &ConfigEntry, source: ConfigSource) -> bool {
-    entry.source == source || entry.synonyms.iter().any(|synonym| synonym.source == source)
-}
-
 /// Warns about brokers that override the changed config, and about changes that may delete records. `source` is the level being changed.
 fn warn_about_effects(before: &BTreeMap<String, Vec<ConfigEntry>>, change: &AlterConfig, source: ConfigSource, out: Output) {
     let (name, mut may_delete) = (&change.name, false);
@@ -249,22 +245,6 @@ fn warn_about_effects(before: &BTreeMap<String, Vec<ConfigEntry>>, change: &Alte
     if may_delete {
         out.info(format!("changing {name} may delete existing records in topics that do not override it"));
     }
-}
-
-/// Returns whether the change lowers the retention of topics on a broker with these configs.
-fn lowers_retention(entries: &[ConfigEntry], change: &AlterConfig, source: ConfigSource) -> bool {
-    let fallbacks: &[&str] = if change.name == "log.retention.ms" { &["log.retention.minutes", "log.retention.hours"] } else { &[] };
-    let names = [change.name.as_str()].into_iter().chain(fallbacks.iter().copied());
-    let found = names.filter_map(|name| entries.iter().find(|entry| entry.name == name));
-    let mut synonyms = found.flat_map(|entry| &entry.synonyms).filter(|synonym| synonym.value.is_some());
-    let old = synonyms.clone().next().and_then(synonym_as_topic_value);
-    let new = match &change.op {
-        AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => Some(value.clone()),
-        AlterOp::Delete => synonyms.find(|synonym| synonym.source != source).and_then(synonym_as_topic_value),
-    };
-    let topic_config = change.name.strip_prefix("log.cleaner.").or_else(|| change.name.strip_prefix("log."));
-    // Assume compaction, because any topic may be compacted.
-    topic_config.zip(new.zip(old)).is_some_and(|(name, (new, old))| retains_less("compact", name, &new, &old))
 }
 
 fn unknown_config(key: &str) -> Failure {

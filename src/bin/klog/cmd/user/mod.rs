@@ -2,24 +2,21 @@
 
 mod password;
 
-use anyhow::Context as _;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use klog::client::{Admin, ClientError, CredentialChange, ErrorCode, Mechanism, ScramCredential};
+use klog::client::{Mechanism, ScramCredential};
+use klog::toolkit::users;
 use serde_json::json;
 
 pub use self::password::new_password;
 
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
-use crate::output::Output;
-use crate::output::report::{Report, list_of, or_dash};
+use crate::output::report::{Report, or_dash};
 
 use crate::args::{self, ConfirmArgs, InvalidValue};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::session::Session;
-
-const DEFAULT_ITERATIONS: i32 = 4096;
 
 #[derive(clap::Args)]
 struct ListArgs {
@@ -123,7 +120,7 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
 
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
-    let existing = session.block_on(fetch_credentials(&admin, user))?;
+    let existing = session.block_on(users::fetch_credentials(&admin, user))?;
     match (is_new, existing.is_empty()) {
         (true, false) => {
             let failure = Failure::failed("user_exists", format!("user '{user}' already exists"));
@@ -135,65 +132,15 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
         }
         (true, true) | (false, false) => (),
     }
-    let wanted = match args.mechanism {
-        Some(mechanism) => vec![mechanism],
-        None if is_new => Mechanism::ALL.to_vec(),
-        None => existing.iter().map(|existing| existing.mechanism).collect(),
-    };
     let password = new_password(user, Some(args.password_stdin))?;
-    let credential = |mechanism: &Mechanism| {
-        let before = existing.iter().find(|existing| existing.mechanism == *mechanism).map(|existing| existing.iterations);
-        ScramCredential { mechanism: *mechanism, iterations: iterations.or(before).unwrap_or(DEFAULT_ITERATIONS) }
-    };
-    let credentials: Vec<ScramCredential> = wanted.iter().map(credential).collect();
-    session.block_on(set_all(&admin, user, &credentials, &password, out))?;
-    for remaining in existing.iter().filter(|existing| !wanted.contains(&existing.mechanism)) {
+    let credentials = users::new_credentials(&existing, args.mechanism, iterations);
+    session.block_on(users::set_password(&admin, user, &credentials, &password, &out))?;
+    for remaining in existing.iter().filter(|existing| args.mechanism.is_some_and(|only| only != existing.mechanism)) {
         out.warn(format!("user '{user}' can still authenticate with the old password using {}", remaining.mechanism.name()));
     }
     let mut report = Report::new(out, "users", &["user", "mechanism", "iterations"]);
     credentials.into_iter().for_each(|existing| add_row(&mut report, user, existing));
     report.finish()
-}
-
-/// Sets the credentials in one request, or one by one if the broker rejects that. After a failure, warns about the mechanisms that may have
-/// the new password.
-async fn set_all(admin: &Admin, user: &str, credentials: &[ScramCredential], password: &str, out: Output) -> Result<(), ClientError> {
-    let set = async |batch: &[ScramCredential]| {
-        let changes: Vec<CredentialChange<'_>> = batch.iter().map(|existing| CredentialChange::Set(*existing, password)).collect();
-        let result = admin.alter_user(user, &changes).await;
-        // Users who change their own password and lose the response cannot authenticate to retry.
-        if result.as_ref().is_err_and(|error| error.is_retriable() || matches!(error, ClientError::Login { .. })) {
-            out.warn(format!("no response from the broker: the password of '{user}' may have been set for {}", mechanisms_of(batch)));
-        }
-        result
-    };
-    match set(credentials).await {
-        Err(error) if error.code() == Some(ErrorCode::DuplicateResource) => (),
-        result => return result,
-    }
-    for (done_count, one) in credentials.chunks(1).enumerate() {
-        if let Err(error) = set(one).await {
-            if done_count > 0 {
-                out.warn(format!("the password of '{user}' was set for {}", mechanisms_of(&credentials[..done_count])));
-            }
-            return Err(error);
-        }
-    }
-    Ok(())
-}
-
-fn mechanisms_of(credentials: &[ScramCredential]) -> String {
-    list_of(credentials.iter().map(|existing| existing.mechanism))
-}
-
-/// Fetches a user's credentials. An unknown user has none.
-async fn fetch_credentials(admin: &Admin, user: &str) -> Result<Vec<ScramCredential>, ClientError> {
-    let response = admin.describe_users(&[user.to_owned()]).await?.into_iter().next();
-    match response.map(|(_, existing)| existing) {
-        Some(Err(error)) if error.code() == Some(ErrorCode::ResourceNotFound) => Ok(Vec::new()),
-        Some(existing) => existing,
-        None => Ok(Vec::new()),
-    }
 }
 
 fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -206,29 +153,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let mut report = Report::new(out, "users", &["user", "mechanism", "result"]);
     for user in users {
-        let deleted = session.block_on(async {
-            let (existing, mut removed) = (fetch_credentials(&admin, user).await?, Vec::new());
-            let mut wanted = Mechanism::ALL.into_iter().filter(|mechanism| only.is_none_or(|only| only == *mechanism));
-            let has = |mechanism: &Mechanism| existing.iter().any(|existing| existing.mechanism == *mechanism);
-            while let Some(mechanism) = wanted.next() {
-                // Delete even a credential that was not listed, because the broker's metadata may be stale.
-                let existed = !dry_run
-                    && match admin.alter_user(user, &[CredentialChange::Delete(mechanism)]).await {
-                        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => false,
-                        // Each request deletes one mechanism, so others may remain.
-                        Err(error) => match wanted.find(has) {
-                            Some(remaining) => {
-                                return Err(error).context(format!("user '{user}' can still authenticate, at least with {remaining}"));
-                            }
-                            None => return Err(error.into()),
-                        },
-                        Ok(()) => true,
-                    };
-                removed.extend((existed || has(&mechanism)).then_some(mechanism));
-            }
-            anyhow::Ok(removed)
-        });
-        match deleted {
+        match session.block_on(users::delete(&admin, user, only, dry_run)) {
             Ok(removed) if removed.is_empty() => {
                 let suffix = only.map_or(String::new(), |only| format!(" for {only}"));
                 let failure = Failure::failed("unknown_user", format!("user '{user}' does not exist{suffix}"));
