@@ -44,7 +44,7 @@ impl fmt::Display for CommandLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let CommandLine { subcommand, flags, connection_flags, .. } = self;
         let arguments: String = self.arguments.iter().map(|argument| format!(" {}", quote(argument))).collect();
-        if self.arguments.iter().any(|argument| argument.starts_with('-')) {
+        if self.arguments.iter().any(|argument| argument.starts_with('-') && argument != "-") {
             write!(f, "klog {subcommand}{flags}{connection_flags} --{arguments}")
         } else {
             write!(f, "klog {subcommand}{arguments}{flags}{connection_flags}")

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::lock;
 use crate::client::{ClientError, ErrorCode};
 use crate::registry::RegistryError;
-use crate::toolkit::{Reporter, ToolError};
+use crate::toolkit::{Reporter, ToolError, ToolErrorKind};
 
 pub type Result<T> = std::result::Result<T, PageError>;
 
@@ -81,7 +81,12 @@ impl From<ClientError> for PageError {
 
 impl From<ToolError> for PageError {
     fn from(error: ToolError) -> PageError {
-        let message = error.hint.as_ref().map_or_else(|| error.to_string(), |hint| format!("{error}\n{hint}"));
+        // The toolkit's hints name the flags of the command line.
+        let message = match error.kind {
+            ToolErrorKind::GroupActive => format!("{error}\nstop the consumers first"),
+            ToolErrorKind::CannotRedrive => format!("{error}\nenter a target topic, or leave such records out with a search or a range"),
+            _ => error.to_string(),
+        };
         match error.client_error() {
             Some(cause) => PageError::of_client(cause, message),
             None => PageError::invalid(message),
@@ -93,6 +98,7 @@ impl From<RegistryError> for PageError {
     fn from(error: RegistryError) -> PageError {
         match error {
             _ if error.is_not_found() => PageError::not_found(error),
+            RegistryError::Rejected { status: 409 | 422, .. } => PageError::invalid(error),
             RegistryError::Unreachable { .. } => PageError::unavailable("Cannot reach the schema registry", error),
             _ => PageError::new(StatusCode::BAD_GATEWAY, "The schema registry request failed", error),
         }

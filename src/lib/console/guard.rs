@@ -1,4 +1,4 @@
-//! Checks Host, Origin, the token and read-only mode before any route runs, and adds security headers to every response.
+//! Runs before routing: removes a path prefix, and checks Host, Origin, the token and read-only mode. Adds headers to every response.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,10 +13,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use subtle::ConstantTimeEq;
 
 use super::error::{PageError, Result};
-use super::request::header_text;
-use super::{Console, ConsoleConfig, render};
+use super::request::{header_text, root_of};
+use super::{Console, ConsoleConfig, PublicUrl, render};
 
-const RESPONSE_HEADERS: [(&str, &str); 6] = [
+const RESPONSE_HEADERS: [(&str, &str); 7] = [
     (
         "content-security-policy",
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
@@ -27,10 +27,14 @@ const RESPONSE_HEADERS: [(&str, &str); 6] = [
     ("cross-origin-resource-policy", "same-origin"),
     ("cross-origin-opener-policy", "same-origin"),
     ("cache-control", "no-store"),
+    // nginx would otherwise hold back the rows of a search or a live tail.
+    ("x-accel-buffering", "no"),
 ];
 
 pub struct Guard {
+    /// Whether only this machine can reach the console.
     is_loopback: bool,
+    public_url: Option<PublicUrl>,
     read_only: bool,
     token: Option<String>,
     /// Cookies ignore ports, so the name includes the port to let several consoles share a host.
@@ -45,7 +49,7 @@ impl Guard {
             || security.own.source.is_some()
             || security.own.key.is_some()
             || config.registry.as_ref().is_some_and(|registry| registry.has_credentials());
-        let is_loopback = address.ip().is_loopback();
+        let is_loopback = address.ip().is_loopback() && config.public_url.is_none();
         let mut token = config.token.clone();
         if token.is_none() && (has_credentials || !is_loopback) {
             let mut random = [0; 24];
@@ -54,7 +58,8 @@ impl Guard {
         }
         Ok(Guard {
             is_loopback,
-            is_https: config.tls.is_some(),
+            is_https: config.public_url.as_ref().map_or(config.tls.is_some(), |url| url.origin.starts_with("https:")),
+            public_url: config.public_url.clone(),
             read_only: config.read_only,
             token,
             cookie_prefix: format!("klog_console_{}=", address.port()),
@@ -65,8 +70,28 @@ impl Guard {
         self.token.as_deref()
     }
 
-    /// Returns `None` to admit the request, or the redirect that exchanges a token in the URL for a cookie.
-    fn check(&self, request: &Request) -> Result<Option<Response>> {
+    /// Returns the path prefix, which is empty by default.
+    fn prefix(&self) -> &str {
+        self.public_url.as_ref().map_or("", |url| url.prefix.as_str())
+    }
+
+    /// Removes the path prefix, unless the proxy has. Returns a redirect for the bare prefix, from which relative links would leave it.
+    fn remove_prefix(&self, request: &mut Request) -> Option<Response> {
+        let rest = request.uri().path_and_query()?.as_str().strip_prefix(self.prefix()).filter(|_| !self.prefix().is_empty())?.to_owned();
+        if rest.is_empty() || rest.starts_with('?') {
+            return Some(Redirect::to(&format!("{}/{rest}", self.prefix())).into_response());
+        }
+        if rest.starts_with('/') {
+            *request.uri_mut() = rest.parse().ok()?;
+        }
+        None
+    }
+
+    /// Returns `None` to admit the request, or a redirect, such as the one that exchanges a token in the URL for a cookie.
+    fn check(&self, request: &mut Request) -> Result<Option<Response>> {
+        if let Some(redirect) = self.remove_prefix(request) {
+            return Ok(Some(redirect));
+        }
         self.check_source(request)?;
         let path = request.uri().path();
         if let Some(token) = self.token().filter(|_| path != "/healthz" && !path.starts_with("/assets/")) {
@@ -74,10 +99,9 @@ impl Guard {
             let query = request.uri().query().unwrap_or_default().split('&');
             if query.clone().any(|pair| is_valid(pair.strip_prefix("token="))) {
                 let rest = query.filter(|pair| !pair.starts_with("token=")).collect::<Vec<_>>().join("&");
-                // A browser would read "//host" as another site.
-                let location = format!("/{}?{rest}", path.trim_start_matches(['/', '\\']));
-                let cookie =
-                    format!("{}{token}; Path=/; HttpOnly; SameSite=Lax{}", self.cookie_prefix, if self.is_https { "; Secure" } else { "" });
+                let location = format!("{}{}?{rest}", root_of(path), path.trim_start_matches(['/', '\\']));
+                let secure = if self.is_https { "; Secure" } else { "" };
+                let cookie = format!("{}{token}; Path={}/; HttpOnly; SameSite=Lax{secure}", self.cookie_prefix, self.prefix());
                 return Ok(Some(([(header::SET_COOKIE, cookie)], Redirect::to(location.trim_end_matches('?'))).into_response()));
             }
             let [cookies, authorization] = ["cookie", "authorization"].map(|name| header_text(request.headers(), name).unwrap_or_default());
@@ -88,7 +112,7 @@ impl Guard {
             }
         }
         if self.read_only && !request.method().is_safe() {
-            return Err(PageError::forbidden("the console was started with --read-only"));
+            return Err(PageError::forbidden("this console is read-only"));
         }
         Ok(None)
     }
@@ -97,9 +121,13 @@ impl Guard {
         let get = |name| header_text(request.headers(), name);
         // On other addresses any name may lead here, and the token defeats DNS rebinding.
         if self.is_loopback && !crate::http::is_local_host(request.headers()) {
-            return Err(PageError::forbidden("unexpected Host header: open the console as localhost or by its IP address"));
+            let message = "unexpected Host header: open the console as localhost or by its IP address, or start it with its public URL";
+            return Err(PageError::forbidden(message));
         }
         let is_own_origin = match get("origin") {
+            // A proxy may have replaced the Host header. Pages cannot set Sec-Fetch-Site.
+            Some(_) if get("sec-fetch-site").as_deref() == Some("same-origin") => true,
+            Some(origin) if self.public_url.as_ref().is_some_and(|url| url.origin == *origin) => true,
             Some(origin) => origin.split_once("://").is_some_and(|(_, host)| Some(host) == get("host").as_deref()),
             None => request.method().is_safe(),
         };
@@ -107,17 +135,17 @@ impl Guard {
         let is_embedded = matches!(get("sec-fetch-site").as_deref(), Some("cross-site" | "same-site"))
             && get("sec-fetch-dest").as_deref() != Some("document");
         if !is_own_origin || is_embedded {
-            return Err(PageError::forbidden("cross-origin request: the Origin header must match the Host header"));
+            return Err(PageError::forbidden("cross-origin request: the Origin header must match the Host header or the public URL"));
         }
         Ok(())
     }
 }
 
-pub async fn middleware(State(console): State<Arc<Console>>, request: Request, next: Next) -> Response {
-    let mut response = match console.guard.check(&request) {
+pub async fn middleware(State(console): State<Arc<Console>>, mut request: Request, next: Next) -> Response {
+    let mut response = match console.guard.check(&mut request) {
         Ok(None) => next.run(request).await,
         Ok(Some(redirect)) => redirect,
-        Err(error) => render::rejection(request.headers(), &error),
+        Err(error) => render::rejection(request.uri().path(), request.headers(), &error),
     };
     for (name, value) in RESPONSE_HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));

@@ -7,9 +7,11 @@ mod guard;
 mod history;
 mod pages;
 mod payload;
+mod public_url;
 mod render;
 mod request;
 mod scan;
+mod table;
 mod topology;
 
 use std::io;
@@ -29,6 +31,7 @@ use crate::http::ServerTls;
 use crate::registry::RegistryClient;
 use guard::Guard;
 use history::History;
+pub use public_url::PublicUrl;
 pub use scan::jq::{JQ_WORKER_NAME, run_jq_worker};
 
 /// The environment variable that sets the access token.
@@ -48,6 +51,8 @@ pub struct ConsoleConfig {
     pub read_only: bool,
     /// Serves HTTPS instead of HTTP.
     pub tls: Option<ServerTls>,
+    /// The URL under which a reverse proxy serves the console.
+    pub public_url: Option<PublicUrl>,
     /// The access token, which must be URL-safe. If it is `None` and a token is required, one is generated.
     pub token: Option<String>,
     /// The klog binary, which runs jq workers and node actions.
@@ -90,7 +95,13 @@ impl ConsoleServer {
     pub fn url(&self) -> String {
         let host = if self.address.ip().is_unspecified() { format!("localhost:{}", self.address.port()) } else { self.address.to_string() };
         let scheme = ServerTls::scheme(self.console.config.tls.as_ref());
-        format!("{scheme}://{host}/{}", self.console.guard.token().map(|token| format!("?token={token}")).unwrap_or_default())
+        let base = self.console.config.public_url.as_ref().map_or_else(|| format!("{scheme}://{host}"), PublicUrl::to_string);
+        format!("{base}/{}", self.console.guard.token().map(|token| format!("?token={token}")).unwrap_or_default())
+    }
+
+    /// Returns the address that the console listens on.
+    pub fn address(&self) -> SocketAddr {
+        self.address
     }
 
     /// Serves requests until `stop` completes.
@@ -121,6 +132,11 @@ impl Console {
 
     /// Connects a client for one scan or change. Its requests cannot delay pages, and they end when it is dropped.
     fn dedicated_client(&self) -> BoxFuture<'static, Result<Client, ClientError>> {
+        Box::pin(Client::connect(self.operation_config()))
+    }
+
+    /// Returns the client config for a scan or change.
+    fn operation_config(&self) -> ClientConfig {
         let mut config = self.config.client.clone();
         config.request_timeout = config.request_timeout.max(OPERATION_TIMEOUT / 2);
         config.api_timeout = config.api_timeout.max(OPERATION_TIMEOUT);
@@ -129,7 +145,7 @@ impl Console {
         if let Some(client) = self.client.get() {
             config.bootstrap_servers.extend(client.cluster().brokers.values().map(|broker| broker.address.clone()));
         }
-        Box::pin(Client::connect(config))
+        config
     }
 }
 

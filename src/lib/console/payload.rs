@@ -1,5 +1,7 @@
 //! Presents keys, values and headers as text, JSON or hex. JSON is never parsed into numbers, so they stay exact.
 
+use std::borrow::Cow;
+
 use serde_json::{Value, json};
 
 use crate::toolkit::format::json::{is_valid, tokens};
@@ -8,6 +10,25 @@ use crate::types::visible;
 const PREVIEW_BYTES_MAX: usize = 240;
 const DETAIL_BYTES_MAX: usize = 64 << 10;
 const INDENT_LEVELS_MAX: usize = 32;
+
+/// Whether bytes are shown as text or as hex.
+#[derive(Clone, Copy)]
+pub enum Style {
+    /// Text if they are printable UTF-8.
+    Detect,
+    Text,
+    Hex,
+}
+
+impl Style {
+    fn text(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
+        match self {
+            Style::Detect => as_text(bytes).map(Cow::Borrowed),
+            Style::Text => Some(String::from_utf8_lossy(bytes)),
+            Style::Hex => None,
+        }
+    }
+}
 
 /// The start of a payload, for a row of the record list.
 pub struct Preview {
@@ -24,28 +45,32 @@ impl Preview {
         Preview { bytes: bytes.map(|bytes| prefix(bytes, max).to_vec()), truncated: bytes.is_some_and(|bytes| bytes.len() > max) }
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self, style: Style) -> Value {
         let Preview { bytes, truncated } = self;
-        match bytes.as_deref().map(|bytes| (bytes, as_text(bytes))) {
+        match bytes.as_deref().map(|bytes| (bytes, style.text(bytes))) {
             None => json!({ "kind": "null" }),
             Some(([], _)) => json!({ "kind": "empty" }),
-            Some((_, Some(text))) => json!({ "kind": "text", "text": visible(text), "truncated": truncated }),
+            Some((_, Some(text))) => json!({ "kind": "text", "text": visible(&text), "truncated": truncated }),
             Some((bytes, None)) => json!({ "kind": "hex", "text": hex(bytes), "truncated": truncated }),
         }
     }
 }
 
-/// Presents a header name or value on one line.
+/// Presents a header name or value on one line. Binary data of the size of an integer also gets its big-endian value.
 pub fn inline(bytes: Option<&[u8]>) -> Value {
-    Preview::up_to(bytes, DETAIL_BYTES_MAX).json()
+    let mut shown = Preview::up_to(bytes, DETAIL_BYTES_MAX).json(Style::Detect);
+    let binary = bytes.filter(|bytes| as_text(bytes).is_none()).unwrap_or_default();
+    let number = binary.try_into().map(i64::from_be_bytes).or_else(|_| binary.try_into().map(|four| i32::from_be_bytes(four).into()));
+    shown["number"] = json!(number.ok().map(|number: i64| number.to_string()));
+    shown
 }
 
 /// Presents a key or value as a block.
-pub fn detail(bytes: Option<&[u8]>) -> Value {
-    let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else { return Preview::of(bytes).json() };
+pub fn detail(bytes: Option<&[u8]>, style: Style) -> Value {
+    let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else { return Preview::of(bytes).json(style) };
     let shown = prefix(bytes, DETAIL_BYTES_MAX);
     let truncated = shown.len() < bytes.len();
-    match as_text(shown) {
+    match style.text(shown).as_deref() {
         Some(text) if !truncated && is_valid(bytes) => json!({ "kind": "json", "spans": json_spans(text) }),
         Some(text) => {
             json!({ "kind": "text", "text": text.split('\n').map(visible).collect::<Vec<_>>().join("\n"), "truncated": truncated })
@@ -142,7 +167,7 @@ mod tests {
     fn shortened_text_is_not_mistaken_for_binary() {
         for padding in 0..4 {
             let text = "x".repeat(padding) + &"🦀".repeat(DETAIL_BYTES_MAX);
-            for shown in [Preview::of(Some(text.as_bytes())).json(), detail(Some(text.as_bytes()))] {
+            for shown in [Preview::of(Some(text.as_bytes())).json(Style::Detect), detail(Some(text.as_bytes()), Style::Detect)] {
                 assert_eq!((&shown["kind"], &shown["truncated"]), (&json!("text"), &json!(true)));
             }
         }

@@ -8,7 +8,8 @@ use minijinja::{AutoEscape, Environment};
 use serde_json::{Value, json};
 
 use super::error::{PageError, Result};
-use super::request::{PageRequest, encode};
+use super::request::{PageRequest, encode, root_of};
+use super::table::LIST_PARAMS;
 use crate::types::visible;
 
 /// Shown in place of a number that is not known.
@@ -19,8 +20,9 @@ macro_rules! templates {
 }
 
 const TEMPLATES: &[(&str, &str)] = templates!(
-    document layout ui error rejection cluster topics topic_create topic_layout topic topic_configs topic_config topic_manage
-    records record_rows record produce groups group group_reset schemas subject
+    document layout ui error rejection cluster topics topic_create topic_layout topic_partitions topic_consumers topic_manage
+    records record_search record_rows record produce redrive groups group_table group group_reset schemas subject schema_register
+    broker_layout configs config users user acls acl_add
 );
 
 static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
@@ -40,20 +42,27 @@ pub fn fragment(template: &str, context: &Value) -> Result<String> {
     ENVIRONMENT.get_template(template).and_then(|template| template.render(context)).map_err(PageError::internal)
 }
 
+pub fn page(request: &PageRequest, template: &str, context: Value) -> Result<Response> {
+    Ok(Html(html(request, template, context)?).into_response())
+}
+
 /// Renders a page. `context` is an object, to which the values of the layout are added.
-pub fn page(request: &PageRequest, template: &str, mut context: Value) -> Result<Response> {
+pub fn html(request: &PageRequest, template: &str, mut context: Value) -> Result<String> {
     let config = &request.console.config;
     context["params"] = request.params_json();
+    context["root"] = json!(root_of(&request.path));
     context["console"] = json!({
+        "list_query": request.query(LIST_PARAMS),
         "template": template,
         "section": request.path.split('/').nth(1),
         "local": config.local.as_ref().map(|home| home.name()),
+        "faults": super::topology::request_faults(&request.console),
         "brokers": config.client.bootstrap_servers,
         "writable": !config.read_only,
         "refresh_ms": request.console.history.period().as_millis() as u64,
         "version": env!("CARGO_PKG_VERSION"),
     });
-    Ok(Html(fragment(template, &context)?).into_response())
+    fragment(template, &context)
 }
 
 pub fn error(request: &PageRequest, headers: &HeaderMap, error: &PageError) -> Response {
@@ -61,8 +70,9 @@ pub fn error(request: &PageRequest, headers: &HeaderMap, error: &PageError) -> R
 }
 
 /// Renders an error for a request that the guard rejected. It reveals nothing about the cluster.
-pub fn rejection(headers: &HeaderMap, error: &PageError) -> Response {
+pub fn rejection(path: &str, headers: &HeaderMap, error: &PageError) -> Response {
     let mut context = error.json();
+    context["root"] = json!(root_of(path));
     context["needs_token"] = json!(error.status == StatusCode::UNAUTHORIZED);
     error_response(headers, error, &|| Ok(Html(fragment("rejection", &context)?).into_response()))
 }
@@ -77,9 +87,19 @@ pub fn json(value: &Value) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], value.to_string()).into_response()
 }
 
-/// The response to a form that has made its change.
+/// The response to a form that has made its change. `location` is the path of the next page, without any prefix.
 pub fn done(message: String, location: String) -> Result<Response> {
     Ok(json(&json!({ "message": message, "location": location })))
+}
+
+/// The response to a form whose page stays open.
+pub fn message(message: String) -> Result<Response> {
+    Ok(json(&json!({ "message": message })))
+}
+
+/// Asks before a change. If the user agrees, the form is sent again with `state`, which must not be empty, as `confirmed`.
+pub fn confirm(question: String, state: &str) -> Result<Response> {
+    Ok(json(&json!({ "confirm": question, "state": state })))
 }
 
 /// The response to a form that was sent with `preview`, which changes nothing.

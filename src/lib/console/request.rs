@@ -7,14 +7,12 @@ use std::sync::Arc;
 use axum::extract::{Form, FromRequest, FromRequestParts, Query, RawPathParams, Request};
 use axum::http::{HeaderMap, Method};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Console;
 use super::command::CommandLine;
 use super::error::{PageError, Result};
 use crate::types::TopicName;
-
-const ROWS_PER_PAGE: usize = 100;
 
 type Params = Vec<(String, String)>;
 
@@ -41,6 +39,13 @@ impl PageRequest {
             self.params.extend(Form::<Params>::from_request(Request::from_parts(parts, body), &()).await.map_err(PageError::invalid)?.0);
         }
         Ok(())
+    }
+
+    /// Returns a copy with one more parameter. One that is already set takes precedence.
+    pub fn with(&self, name: &str, value: String) -> PageRequest {
+        let mut request = self.clone();
+        request.params.push((name.to_owned(), value));
+        request
     }
 
     pub fn all<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a str> {
@@ -90,18 +95,6 @@ impl PageRequest {
         !self.has("q") || name.to_lowercase().contains(&self.text("q").trim().to_lowercase())
     }
 
-    /// Returns the rows of the requested page, and the context of the `pager` macro.
-    pub fn paginate<'a, T>(&self, rows: &'a [T]) -> Result<(&'a [T], Value)> {
-        let pages = rows.len().div_ceil(ROWS_PER_PAGE).max(1);
-        let page = self.number("page")?.unwrap_or(1).clamp(1, pages);
-        let (start, end) = ((page - 1) * ROWS_PER_PAGE, rows.len().min(page * ROWS_PER_PAGE));
-        let query = self.query(&["name", "q", "internal"]);
-        Ok((
-            &rows[start..end],
-            json!({ "page": page, "pages": pages, "first": start + 1, "last": end, "total": rows.len(), "query": query }),
-        ))
-    }
-
     /// Starts a command that connects to the same brokers as the console.
     pub fn command(&self, subcommand: &'static str) -> CommandLine {
         CommandLine::new(subcommand, self.console.config.broker_flags.clone())
@@ -110,6 +103,14 @@ impl PageRequest {
     /// Starts a command that also uses the same schema registry.
     pub fn registry_command(&self, subcommand: &'static str) -> CommandLine {
         CommandLine::new(subcommand, format!("{}{}", self.console.config.broker_flags, self.console.config.registry_flags))
+    }
+}
+
+/// Returns the relative URL of the console's root, as seen from `path`. All links start with it, so they work under any path prefix.
+pub fn root_of(path: &str) -> String {
+    match path.matches('/').count() {
+        0 | 1 => "./".to_owned(),
+        count => "../".repeat(count - 1),
     }
 }
 

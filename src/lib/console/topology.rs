@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use serde_json::Value;
 
 use super::Console;
 use super::error::{PageError, Result};
@@ -48,6 +49,12 @@ pub fn local_state(console: &Console) -> Option<ClusterState> {
     cluster::Cluster::peek(console.config.local.as_ref()?).ok()
 }
 
+/// Describes the request faults of a local cluster, including those that are used up.
+pub fn request_faults(console: &Console) -> Vec<Value> {
+    let faults = console.config.local.as_ref().and_then(|home| cluster::request_faults(home).ok());
+    faults.iter().flatten().map(|fault| fault.to_json()).collect()
+}
+
 /// Returns an admin client that does not let one unresponsive broker delay a page for long.
 pub fn best_effort(client: &Client) -> Admin {
     client.admin().within(BEST_EFFORT_TIMEOUT)
@@ -67,8 +74,8 @@ pub fn watermarks(client: &Client, topics: &[&TopicInfo]) -> BoxFuture<'static, 
 #[derive(Default, serde::Serialize)]
 pub struct Health {
     partitions: usize,
-    under_replicated: usize,
-    offline: usize,
+    pub under_replicated: usize,
+    pub offline: usize,
 }
 
 impl Health {

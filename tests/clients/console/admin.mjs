@@ -1,10 +1,10 @@
-// The pages for topics, groups and schemas.
+// The pages for topics and groups.
 
 import assert from "node:assert/strict";
 import {
-  check, consume, eventually, field, follow, klog, numbered, open, page, press, produce, runShownCommand, shows, start, submit,
+  check, confirm, confirmAndLoad, consume, decline, eventually, field, follow, klog, numbered, open, page, press, produce,
+  runShownCommand, shows, start, submit,
 } from "./harness.mjs";
-import { listed } from "./records.mjs";
 
 export async function adminChecks({ origin, prefix }) {
   await check("a topic is created, configured, grown and deleted", async () => {
@@ -16,22 +16,21 @@ export async function adminChecks({ origin, prefix }) {
     await field("Partitions").fill("2");
     await page.fill("[name=configs]", "retention.ms = 7200000\n");
     await submit("Create topic");
+    await page.getByText("No records yet").waitFor();
+    await follow("Partitions");
     await shows("#partition-1", /leader.*Log end 0/);
 
     await follow("Configs");
     await follow("Edit retention.ms");
     await field("Value").fill("3600000");
-    const [dialog] = await Promise.all([page.waitForEvent("dialog").then((dialog) => dialog.dismiss().then(() => dialog)), press("Save")]);
-    assert.match(dialog.message(), /may delete existing records/);
+    assert.match(await decline("Save"), /may delete existing records/);
     await eventually(() => assert.match(retention(), /7200000/));
-    page.on("dialog", (dialog) => dialog.accept());
-    await submit("Save");
+    await confirmAndLoad("Save");
     await shows("tbody", /retention.ms 3600000 1 h topic/);
     await follow("Edit retention.ms");
     await page.check("[name=unset]");
     await submit("Save");
     await eventually(() => assert.match(retention(), /604800000/));
-    page.removeAllListeners("dialog");
 
     await follow("Manage");
     await submit("Add partitions");
@@ -57,12 +56,86 @@ export async function adminChecks({ origin, prefix }) {
     await page.evaluate(() => getSelection().selectAllChildren(document.activeElement));
     klog(`topic create ${stem}-a -p 1`);
     produce(`${stem}-b`, numbered(7));
-    await shows("tbody a", new RegExp(`^${stem}-a 0 ${stem}-b 7$`));
+    await shows("tbody :is([data-row], [data-label=Records])", new RegExp(`^${stem}-a 0 ${stem}-b 7$`));
     assert.deepEqual(await page.evaluate(() => [document.activeElement.textContent, String(getSelection())]), [`${stem}-b`, `${stem}-b`]);
     assert.match(await runShownCommand(), /keys-b/);
     await press("Switch theme");
     await page.reload();
     assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), "dark");
+  });
+
+  await check("a topic opens on its records, and a purge deletes only what it counted", async () => {
+    const topic = `${prefix}-purge`;
+    const keys = () => consume(topic).map(({ key }) => key);
+    klog(`topic create ${topic} -p 2`);
+    for (const partition of [0, 1]) produce(topic, numbered(3), ["-p", String(partition)]);
+    await open(`${origin}/topics?q=${topic}`);
+    await follow(topic);
+    await shows("#scan-status", /6 records/);
+    assert.equal(await page.getByRole("button", { name: /Kill/ }).count(), 0);
+
+    await follow("Manage");
+    await field("Partition").fill("1");
+    await shows("#command", new RegExp(`topic trim ${topic} -o end -p 1`));
+    assert.match(await decline("Purge records"), /delete 3 records from 1 partition of/);
+    assert.equal(keys().length, 6);
+    await confirmAndLoad("Purge records");
+    assert.deepEqual(consume(topic).map(({ partition }) => partition), [0, 0, 0]);
+    await follow("Manage");
+    await confirmAndLoad("Purge records", () => produce(topic, [{ key: "late", value: "" }]));
+    assert.deepEqual(keys(), ["late"]);
+
+    klog(`topic config set ${topic} cleanup.policy=compact`);
+    await follow("Manage");
+    await eventually(async () => {
+      await press("Purge records");
+      assert.match(await page.locator("[role=alert]:visible").textContent({ timeout: 3000 }), /compacted topic/);
+    });
+    assert.deepEqual(keys(), ["late"]);
+  });
+
+  await check("a table is sorted across its pages, and keeps its order in a filter", async () => {
+    const stem = `${prefix}-sort`;
+    const names = Array.from({ length: 102 }, (_, n) => `${stem}-${String(n).padStart(3, "0")}`);
+    klog(["topic", "create", ...names, "-p", "1", "-r", "1"]);
+    produce(names[101], numbered(10));
+    produce(names[5], numbered(9));
+    await open(`${origin}/topics?q=${stem}`);
+    await follow("Records");
+    await shows("[data-row]", new RegExp(`^${stem}-101 ${stem}-005 ${stem}-000 `));
+    await shows("[aria-sort=descending]", /^Records$/);
+    await follow("Records");
+    await follow("Next");
+    await shows("[data-row]", new RegExp(`^${stem}-005 ${stem}-101$`));
+    await follow("Topic");
+    await follow("Topic");
+    await field("Filter topics").fill(`${stem}-10`);
+    await shows("[data-row]", new RegExp(`^${stem}-101 ${stem}-100$`));
+    klog(["topic", "delete", ...names, "-y"]);
+  });
+
+  await check("a topic lists its consumers, and a group is deleted", async () => {
+    const [topic, other, group] = ["read", "unread", "reader"].map((name) => `${prefix}-${name}`);
+    const exists = () => klog("group list").includes(group);
+    klog(`topic create ${topic} ${other} -p 1`);
+    produce(topic, numbered(10));
+    produce(other, numbered(50));
+    klog(`group reset ${group} -t ${topic} -t ${other} --to 3 -y`);
+    klog(`group reset ${prefix}-stranger -t ${other} --to 0 -y`);
+    await open(`${origin}/topics/${topic}`);
+    await follow("Consumers");
+    await shows("tbody td", new RegExp(`^${group} Empty \\w+ 0 7$`));
+    assert.ok((await runShownCommand()).includes(group));
+
+    await follow(group);
+    assert.match(await decline("Delete group"), /offsets in 2 partitions/);
+    await confirm("Delete group", () => klog(`group reset ${group} --to 4 -y`));
+    await shows("#toasts", /just committed offsets/);
+    assert.ok(exists());
+    await confirmAndLoad("Delete group");
+    await eventually(() => assert.ok(!exists()));
+    await open(`${origin}/topics/${topic}/consumers`);
+    await page.getByText("No consumers").waitFor();
   });
 
   await check("a group shows members and lag, and a reset applies only its preview", async () => {
@@ -75,11 +148,19 @@ export async function adminChecks({ origin, prefix }) {
     await shows("#members", new RegExp(`<i>worker</i>.*${topic} 0`));
     await shows("#offsets .num", /0 10 10 0$/);
     assert.ok((await runShownCommand()).includes(topic));
+    await press("Delete group");
+    await shows("#toasts", /has active members/);
     await follow("Reset offsets");
     await submit("Preview");
-    await shows("form [role=alert]", /active/);
+    await shows("form [role=alert]", /active.*stop the consumers first$/);
     await member.stop();
 
+    await field("Reset to").fill("soon");
+    await submit("Preview");
+    await shows("form [role=alert]", /^invalid position 'soon'(?!.*--)/);
+    await field("Reset to").fill(new Date(consume(topic)[9].timestamp + 1).toISOString().replace("T", " ").replace("Z", ""));
+    await submit("Preview");
+    await shows("#plan", /unchanged/);
     await field("Reset to").fill("-4");
     await submit("Preview");
     await shows("#plan", /replays 4/);
@@ -108,54 +189,7 @@ export async function adminChecks({ origin, prefix }) {
     await submit("Preview");
     await submit("Reset 1 partition");
     await shows("#offsets .num", /0 0 6 6$/);
-  });
-}
-
-export async function schemaChecks({ origin, prefix }) {
-  const topic = `${prefix}-avro`;
-  const fields = [{ name: "id", type: "long" }, { name: "note", type: "string", default: "<b>" }];
-  for (const count of [1, 2]) {
-    klog(`schema register ${topic}-value - --type avro`, JSON.stringify({ type: "record", name: "Order", fields: fields.slice(0, count) }));
-  }
-
-  await check("schema versions are listed and compared", async () => {
-    await open(`${origin}/schemas`);
-    await follow(`${topic}-value`);
-    await submit("Compare");
-    await shows(".diff .added", /"name": "note".*"<b>"/);
-    await follow("Version 1");
-    assert.deepEqual(JSON.parse(await page.textContent(".diff")), JSON.parse(await runShownCommand()));
-  });
-
-  await check("records with a schema are produced, decoded, searched and resent", async () => {
-    const value = '{"id":9007199254740993,"note":"first"}';
-    klog(`topic create ${topic} -p 1`);
-    await open(`${origin}/topics/${topic}/produce`);
-    await field("Value encoding").selectOption("schema");
-    await field("Value").fill(value);
-    await submit("Produce record");
-    assert.deepEqual(await listed(".value"), [value]);
-    await page.click("summary");
-    await follow("Edit and resend");
-    await field("Value").fill(value.replace("first", "second"));
-    await submit("Produce record");
-    await open(`${origin}/topics/${topic}/records?q="note":"second"`);
-    assert.deepEqual(await listed(".value"), [value.replace("first", "second")]);
-    assert.match(await runShownCommand(), /9007199254740993/);
-
-    // The id 1 as an overlong varint, which encoding the JSON again would shorten.
-    const schemaId = Buffer.from(consume(topic)[0].value_b64, "base64").subarray(0, 5);
-    const overlong = Buffer.from([...schemaId, 0x82, 0, 0]).toString("base64");
-    produce(topic, [{ value_b64: overlong }]);
-    await open(`${origin}/topics/${topic}/produce?partition=0&offset=2`);
-    assert.equal(await field("Value").inputValue(), '{"id":1,"note":""}');
-    await submit("Produce record");
-    assert.equal(consume(topic)[3].value_b64, overlong);
-
-    produce(topic, [{ value_b64: schemaId.toString("base64") }]);
-    await open(`${origin}/topics/${topic}/records`);
-    await shows("#scan-warnings", /cannot be decoded/);
-    await follow("CSV");
-    await shows("#error", /check Raw/);
+    await confirmAndLoad("Delete group");
+    await eventually(() => assert.ok(!klog("group list").includes(name)));
   });
 }

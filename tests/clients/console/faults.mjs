@@ -1,14 +1,30 @@
-// Node faults in a local cluster, as the replica picture and the cluster overview show them.
+// Node faults and request faults in a local cluster, as the replica picture and the cluster overview show them.
 
 import assert from "node:assert/strict";
-import { check, context, eventually, klog, numbered, open, page, press, produce, send, shows } from "./harness.mjs";
+import { check, context, eventually, follow, klog, numbered, open, page, press, produce, send, shows } from "./harness.mjs";
 
 export async function faultChecks({ origin, prefix }) {
+  await check("request faults are shown with their hits, and removed", async () => {
+    const topic = `${prefix}-faulty`;
+    klog(`topic create ${topic} -p 1`);
+    await open(`${origin}/topics`);
+    klog(`cluster fault add --api Produce --topic ${topic} --error NOT_ENOUGH_REPLICAS --times 2`);
+    klog(["cluster", "fault", "add", "--api", "Fetch", "--client-id", "<b>billing", "--delay", "2s"]);
+    await follow("2 request faults");
+    await shows("#faults tbody", /topic=\S+-faulty error NOT_ENOUGH_REPLICAS active 0 of 2 .*<b>billing.* delay 2s active 0 /);
+    produce(topic, numbered(1));
+    await shows("#faults tbody", /used up 2 of 2/);
+    await shows(".target", /1 request fault/);
+    for (const { id } of JSON.parse(klog(`cluster fault list --json`)).faults) await press(`Remove fault ${id}`);
+    await page.locator("#faults").waitFor({ state: "detached" });
+    assert.deepEqual(JSON.parse(klog(`cluster fault list --json`)).faults, []);
+  });
+
   await check("killing a leader shows the election and the catch-up", async () => {
     const topic = `${prefix}-failover`;
     klog(`topic create ${topic} -p 1 -r 3`);
     produce(topic, numbered(5));
-    await open(`${origin}/topics/${topic}`);
+    await open(`${origin}/topics/${topic}/partitions`);
     await shows(".replica b", /^5 5 5$/);
     const leader = await page.getAttribute("[data-role=leader]", "data-node");
     await press(`Kill node ${leader}`);

@@ -3,8 +3,11 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import http from "node:http";
 import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
@@ -39,8 +42,8 @@ export const produce = (topic, records, flags = []) =>
 export const numbered = (count) => Array.from({ length: count }, (_, n) => ({ key: `k${n}`, value: `{"n":${n}}` }));
 
 /** Runs the command that the page shows, in a shell. */
-export async function runShownCommand() {
-  return run("bash", ["-c", `klog() { "$KLOG_BINARY" "$@"; }\n${await page.textContent("#command")}`]);
+export async function runShownCommand(shown = page.textContent("#command")) {
+  return run("bash", ["-c", `klog() { "$KLOG_BINARY" "$@"; }\n${await shown}`]);
 }
 
 /** Starts a command and waits for its first line of output. */
@@ -63,6 +66,17 @@ export async function start(args, env = {}) {
 export async function startConsole(args = [], env = {}) {
   const started = await start(["console", "--listen", "127.0.0.1:0", "-X", "default.api.timeout.ms=30000", ...args], env);
   return { ...started, origin: new URL(started.line).origin };
+}
+
+/** Starts a broker that enforces ACLs, with anonymous clients as super users, and returns its plaintext and SASL addresses. */
+export async function startAuthorizingBroker() {
+  const data = mkdtempSync(join(tmpdir(), "klog-console-"));
+  process.on("exit", () => rmSync(data, { recursive: true, force: true, maxRetries: 5 }));
+  const configs = ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
+  configs.push("listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=SCRAM-SHA-512");
+  const { line } = await start(["serve", "--data", data, ...configs.flatMap((config) => ["--set", config])]);
+  const [address, saslAddress] = line.match(/127\.0\.0\.1:\d+/g);
+  return { address, saslAddress };
 }
 
 /** Sends a request with exactly these headers, which `fetch` would not allow. */
@@ -93,6 +107,21 @@ export async function follow(name, role = "link") {
   await Promise.all([page.waitForEvent("load"), press(name, role)]);
 }
 export const submit = (name) => follow(name, "button");
+
+/** Presses a button that must ask first, and declines. Returns the question. */
+export async function decline(name) {
+  const [dialog] = await Promise.all([page.waitForEvent("dialog").then((dialog) => dialog.dismiss().then(() => dialog)), press(name)]);
+  return dialog.message();
+}
+
+/** Presses a button that must ask first, runs `meanwhile` and agrees. */
+export async function confirm(name, meanwhile = () => {}) {
+  const agree = (dialog) => (meanwhile(), dialog.accept());
+  await Promise.all([page.waitForEvent("dialog").then(agree), press(name)]);
+}
+
+/** Like `confirm`, and waits for the next page. */
+export const confirmAndLoad = (name, meanwhile) => Promise.all([page.waitForEvent("load"), confirm(name, meanwhile)]);
 
 /** Opens a page. A new topic may not have reached every broker yet. */
 export const open = (url) => eventually(async () => assert.equal((await page.goto(url)).status(), 200, url));

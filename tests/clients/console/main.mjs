@@ -2,27 +2,40 @@
 // With --external, it is any Kafka cluster, and the checks that need a registry or node faults are left out.
 //
 // KLOG_BINARY is the klog to test, PLAYWRIGHT_DIR has playwright-core, and KLOG_CHECK selects checks by part of their name.
+// With KLOG_SCREENSHOTS, the layout check saves a picture of each page in that directory.
 
-import { adminChecks, schemaChecks } from "./admin.mjs";
+import { accessChecks } from "./access.mjs";
+import { adminChecks } from "./admin.mjs";
 import { faultChecks } from "./faults.mjs";
-import { finish, start, startConsole } from "./harness.mjs";
+import { finish, start, startAuthorizingBroker, startConsole } from "./harness.mjs";
+import { layoutChecks } from "./layout.mjs";
+import { proxyChecks } from "./proxy.mjs";
 import { recordChecks } from "./records.mjs";
+import { redriveChecks } from "./redrive.mjs";
 import { safetyChecks } from "./safety.mjs";
+import { schemaChecks } from "./schemas.mjs";
 
 process.env.KLOG_BROKERS = process.argv[2];
 const isLocal = !process.argv.includes("--external");
 if (isLocal) process.env.KLOG_SCHEMA_REGISTRY_URL = (await start("schema serve --listen 127.0.0.1:0")).line;
 
 const prefix = `console-${process.pid}`;
-// The console must ignore these properties, and must not reveal this variable.
+// The console must ignore these properties and the time zone, and must not reveal this variable.
 const properties = ["allow.auto.create.topics=true", `group.id=${prefix}-browser`, "enable.auto.commit=true"];
-const server = { prefix, ...(await startConsole(properties.flatMap((property) => ["-X", property]), { CANARY: "secret" })) };
+const env = { TZ: "JST-9", CANARY: "secret" };
+const server = { prefix, ...(await startConsole(properties.flatMap((property) => ["-X", property]), env)) };
 
 await recordChecks(server);
 await adminChecks(server);
+await redriveChecks(server);
 await safetyChecks(server);
+await proxyChecks(server);
 if (isLocal) {
   await schemaChecks(server);
+  const broker = await startAuthorizingBroker();
+  server.authorizing = { ...broker, ...(await startConsole(["-b", broker.address])) };
+  await accessChecks(server);
+  await layoutChecks(server);
   await faultChecks(server);
 }
 await finish();

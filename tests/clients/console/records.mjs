@@ -26,6 +26,8 @@ export async function listed(column = ".key") {
   return texts(`#rows ${column}`);
 }
 
+const choose = (name, value) => Promise.all([page.waitForEvent("load"), page.selectOption(`[name=${name}]`, value)]);
+
 async function download(name) {
   const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name }).click()]);
   return readFileSync(await file.path());
@@ -43,14 +45,66 @@ export async function recordChecks({ origin, prefix }) {
   klog(`consume ${many} -c 120`);
   produce(odd, AWKWARD);
 
-  await check("pages list each record once, newest first", async () => {
+  await check("pages list each record once, newest or oldest first", async () => {
+    const allPages = async (label) => {
+      const keys = await listed();
+      while (await page.locator("#next").isVisible()) {
+        await follow(label);
+        keys.push(...(await listed()));
+      }
+      return keys;
+    };
+    const keys = stamped.map(({ key }) => key);
     await records(many);
-    const keys = await listed();
-    while (await page.locator("#older").isVisible()) {
-      await follow("Older");
-      keys.push(...(await listed()));
-    }
-    assert.deepEqual(keys, stamped.map(({ key }) => key).reverse());
+    assert.deepEqual(await allPages("Older"), keys.toReversed());
+    await choose("order", "oldest");
+    assert.deepEqual(jsonLines(await runShownCommand()).map(({ key }) => key), keys.slice(0, 50));
+    assert.deepEqual(await allPages("Newer"), keys);
+    await records(many, { order: "oldest", from: `@${epoch + 5000}`, to: `@${epoch + 110_000}`, in: "key", q: "[^3]$" });
+    assert.deepEqual(await allPages("Newer"), keys.slice(5, 110).filter((key) => !key.endsWith("3")));
+  });
+
+  await check("a time from the list selects its record", async () => {
+    await records(many);
+    const times = await listed("summary > :first-child");
+    await field("From").fill(times[3]);
+    await field("Before").fill(`${times[1]} UTC`);
+    await submit("Search");
+    assert.deepEqual(await listed(), ["k117", "k116"]);
+    assert.equal(jsonLines(await runShownCommand()).length, 2);
+  });
+
+  await check("a search matches text that JSON escapes", async () => {
+    const topic = `${prefix}-escapes`;
+    klog(`topic create ${topic} -p 1`);
+    produce(topic, [String.raw`{"name":"M\u00fcller"}`, '{"name":"Müller"}', '{"name":"Muller"}'].map((value, n) => ({ key: `k${n}`, value })));
+    await records(topic, { q: "Müller" });
+    assert.deepEqual(await listed(), ["k1", "k0"]);
+    assert.equal(jsonLines(await runShownCommand()).length, 2);
+  });
+
+  await check("keys and values are shown, searched and resent in the selected formats", async () => {
+    const topic = `${prefix}-formats`;
+    const long = (number) => Buffer.from(number.toString(16).padStart(16, "0"), "hex").toString("base64");
+    klog(`topic create ${topic} -p 1`);
+    produce(topic, [7, 300].map((n) => ({ key_b64: long(n), value: "hi", headers: [{ name: "at", value_b64: long(n) }] })));
+    await records(topic);
+    await choose("key_format", "int64");
+    await choose("value_format", "hex");
+    await field("Expression").fill("^300$");
+    await page.selectOption("#search-in", "key");
+    await submit("Search");
+    assert.deepEqual(await listed(":is(.key, .value)"), ["300", "hex68 69"]);
+    assert.deepEqual(jsonLines(await runShownCommand()).map(({ key }) => key), [300]);
+    assert.equal(JSON.parse(await download("JSON lines")).key, 300);
+    await page.click("summary");
+    await shows(".record-detail :is(pre, dd)", /^300 0000 68 69 hi .*01 2c = 300$/);
+    await follow("Edit and resend");
+    await submit("Produce record");
+    assert.equal(consume(topic)[2].key_b64, long(300));
+    await records(topic, { value_format: "double" });
+    assert.deepEqual(await listed(".value"), ["hi", "hi", "hi"]);
+    await shows("#scan-warnings", /cannot be decoded.*double/);
   });
 
   await check("searches and ranges find what their command finds", async () => {
@@ -74,6 +128,10 @@ export async function recordChecks({ origin, prefix }) {
     await page.getByText("No matching records").waitFor();
     await records(many, { from: "soon" });
     await shows("#scan-error", /invalid position 'soon'/);
+    for (const params of [{ q: "(" }, { in: "header", q: "trace:(" }, { in: "jq", q: "@csv" }]) {
+      await records(many, params);
+      await shows("#scan-error", /^invalid (regular|jq) expression(?!.*--)/);
+    }
   });
 
   await check("HTML stays text, numbers stay exact, and null, empty and binary differ", async () => {

@@ -38,13 +38,21 @@ export async function safetyChecks({ origin, prefix, pid }) {
 
   await check("the server enforces --read-only", async () => {
     const server = await startConsole(["--read-only"]);
-    const paths = ["grow", "delete", "configs/retention.ms"].map((action) => `topics/${topic}/${action}`);
-    for (const path of [...paths, "produce", "create-topic", "groups/reset", "nodes/1/kill"]) {
-      const response = await send(`${server.origin}/${path}`, { origin: server.origin }, record);
-      assert.deepEqual([response.status, response.body.includes("--read-only")], [403, true], path);
+    const paths = [
+      ...["grow", "purge", "delete", "redrive", "configs/retention.ms"].map((action) => `topics/${topic}/${action}`),
+      ..."produce create-topic groups/reset groups/delete schemas/register configs/log.retention.ms".split(" "),
+      ..."users/edit users/delete acls/add acls/remove nodes/1/kill faults/remove".split(" "),
+    ];
+    for (const path of paths) {
+      const response = await send(`${server.origin}/${path}`, { origin: server.origin }, { ...record, confirmed: "on" });
+      assert.deepEqual([response.status, response.body.includes("is read-only")], [403, true], path);
     }
-    await open(`${server.origin}/topics/${topic}`);
-    assert.equal(await page.locator("form[method=post], a[href$=produce]").count(), 0);
+    klog(`group reset ${prefix}-viewer -t ${topic} --to 0 -y`);
+    const actions = "form[method=post] button:enabled, a:is([href$=produce], [href$=redrive], [href$=manage], [href*=register], [href*=edit])";
+    for (const path of [`groups/show?name=${prefix}-viewer`, "schemas", "users", "configs/log.retention.ms", `topics/${topic}/partitions`]) {
+      await open(`${server.origin}/${path}`);
+      assert.equal(await page.locator(actions).count(), 0, path);
+    }
     assert.equal(consume(topic).length, 1);
     assert.equal(await server.stop(), 0);
     await shows("#stale", /cannot reach the console/);
@@ -57,7 +65,7 @@ export async function safetyChecks({ origin, prefix, pid }) {
       const { port, search } = new URL(server.line);
       assert.equal(await status(`http://127.0.0.1:${port}/?token=`), 401);
       const { headers } = await send(`http://127.0.0.1:${port}//topics${search}&q=a`);
-      assert.equal(headers.location, "/topics?q=a");
+      assert.equal(new URL(headers.location, "http://localhost//topics").href, "http://localhost/topics?q=a");
       assert.match(headers["set-cookie"][0], /HttpOnly/);
       await server.stop();
     }
@@ -75,14 +83,14 @@ export async function safetyChecks({ origin, prefix, pid }) {
   });
 
   await check("browsing creates no topic or group, and bad input gets an error", async () => {
-    for (const path of ["", "/records", "/configs", "/produce", "/records/0/0", "/export?format=csv"]) {
+    for (const path of ["", "/records", "/partitions", "/consumers", "/redrive", "/configs", "/produce", "/records/0/0", "/export?format=csv"]) {
       assert.equal(await status(`${base}-missing${path}`), 404, path);
     }
     assert.equal(await status(`${origin}/produce`, { origin }, { ...record, topic: `${topic}-missing` }), 404);
     for (const path of ["/records/0/1", "/records/7/0", "/records/0/9223372036854775807", "/configs/x"]) {
       assert.equal(await status(base + path), 404, path);
     }
-    for (const path of ["%ff", "%20", "?page=x", "/records/0/-1", "/export", "/export?format=csv&q=(", "/scan?from=stored"]) {
+    for (const path of ["%ff", "%20", "/partitions?page=x", "/scan?order=x", "/scan?key_format=x", "/records/0/-1", "/export", "/export?format=csv&q=(", "/scan?from=stored"]) {
       assert.equal(await status(base + path), 400, path);
     }
     assert.equal(await status(`${base}/delete`, { origin }, { confirm: topic, id: "of-an-earlier-topic" }), 409);

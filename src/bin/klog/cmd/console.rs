@@ -3,12 +3,12 @@
 use std::io::ErrorKind;
 
 use klog::cluster::Home;
-use klog::console::{ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, TOKEN_VARIABLE, run_jq_worker};
+use klog::console::{ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, PublicUrl, TOKEN_VARIABLE, run_jq_worker};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 
-use crate::args;
+use crate::args::{self, InvalidValue};
 use crate::command::Subcommand;
 use crate::context::Context;
 use crate::error::{Failure, hints};
@@ -32,6 +32,11 @@ struct ConsoleArgs {
     /// Reject all changes
     #[arg(long)]
     read_only: bool,
+    /// URL at which a proxy serves the console
+    ///
+    /// It may have a path prefix, which the proxy may keep or remove. The console then requires a token.
+    #[arg(long, value_name = "URL", value_parser = parse_public_url)]
+    public_url: Option<PublicUrl>,
     /// Serve HTTPS with this certificate
     ///
     /// A PEM chain, or a PKCS #12 or JKS keystore. KLOG_TLS_KEY_PASSWORD holds the password of a keystore or an encrypted key.
@@ -75,6 +80,7 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
         local: Home::serving(&client.bootstrap_servers),
         read_only: args.read_only,
         tls: super::https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?,
+        public_url: args.public_url.clone(),
         token: token()?,
         program: super::cluster::current_exe()?,
         broker_flags: out.hints.broker_flags(),
@@ -89,9 +95,12 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
         let mut shutdown = signals::listen()?;
         let server = ConsoleServer::new(bind(args.listen.as_deref()).await?, config)?;
         if out.json {
-            out.print_json(&json!({ "url": server.url() }))?;
+            out.print_json(&json!({ "url": server.url(), "address": server.address().to_string() }))?;
         } else {
             out.line(server.url())?;
+            if args.public_url.is_some() {
+                out.info(format!("listening on {}", server.address()));
+            }
         }
         server.serve(Box::pin(async { _ = shutdown.next().await })).await;
         Ok(())
@@ -110,6 +119,10 @@ async fn bind(explicit: Option<&str>) -> Result<TcpListener, Failure> {
         ErrorKind::InvalidInput => Failure::usage(format!("invalid --listen '{address}': expected HOST:PORT")),
         _ => Failure::failed("io", format!("cannot listen on {address}: {error}")).hint("to pick a free port, use --listen 127.0.0.1:0"),
     })
+}
+
+fn parse_public_url(text: &str) -> Result<PublicUrl, InvalidValue> {
+    text.parse::<PublicUrl>().map_err(InvalidValue::new)
 }
 
 fn token() -> Result<Option<String>, Failure> {

@@ -1,8 +1,10 @@
 // The entry point: the theme switch, the copy button and keyboard shortcuts.
 
-import { find, toast } from "./dom.js";
+import { find, labelCells, toast } from "./dom.js";
 import "./forms.js";
 import "./records.js";
+
+labelCells(document);
 
 find("#theme").addEventListener("click", () => {
   const { dataset } = document.documentElement;

@@ -65,5 +65,28 @@ export function messageOf(error) {
  * @param {string} html
  */
 export function parse(html) {
-  return new DOMParser().parseFromString(html, "text/html").body;
+  const { body } = new DOMParser().parseFromString(html, "text/html");
+  labelCells(body);
+  return body;
+}
+
+/**
+ * Copies each column's header to its cells. A narrow window shows rows as blocks, with these labels.
+ * @param {ParentNode} root
+ */
+export function labelCells(root) {
+  for (const table of root.querySelectorAll("table")) {
+    const labels = [...table.rows[0].cells].map((header) => header.textContent?.trim() ?? "");
+    for (const cell of table.querySelectorAll("td")) {
+      if (cell.cellIndex > 0 && cell.colSpan === 1 && labels[cell.cellIndex]) cell.dataset.label = labels[cell.cellIndex];
+    }
+  }
+}
+
+/**
+ * Returns the URL of one of the console's paths, including the prefix of any proxy.
+ * @param {string} path
+ */
+export function urlOf(path) {
+  return new URL(`..${path}`, import.meta.url).href;
 }

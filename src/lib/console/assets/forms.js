@@ -1,6 +1,6 @@
 // Submits forms in the background, so that an error keeps the input, and updates their equivalent command.
 
-import { find, messageOf, request, setText, toast } from "./dom.js";
+import { find, messageOf, request, setText, toast, urlOf } from "./dom.js";
 import { refresh } from "./live.js";
 
 const DEBOUNCE_MS = 150;
@@ -19,10 +19,13 @@ function fieldsOf(form) {
  * @param {string} url
  * @param {string[][]} fields
  * @param {AbortSignal} [signal]
- * @returns {Promise<{message?: string, location?: string, confirm?: string, command?: string}>}
+ * @returns {Promise<{message?: string, location?: string, confirm?: string, state?: string, command?: string}>}
  */
 async function post(url, fields, signal) {
-  return (await request(url, { method: "POST", body: new URLSearchParams(fields), signal })).json();
+  const reply = await (await request(url, { method: "POST", body: new URLSearchParams(fields), signal })).json();
+  // A long operation can fail after its response has started.
+  if (reply.error) throw new Error(reply.error);
+  return reply;
 }
 
 /**
@@ -31,23 +34,23 @@ async function post(url, fields, signal) {
  */
 async function submit(form, button) {
   const url = button.getAttribute("formaction") ?? form.action;
-  const alert = form.querySelector("[role=alert]");
+  const [alert, status] = ["alert", "status"].map((role) => form.querySelector(`[role=${role}]`));
   alert?.replaceChildren();
+  status?.replaceChildren();
   button.ariaBusy = "true";
   try {
     const fields = fieldsOf(form);
     let reply = await post(url, fields);
-    if (reply.confirm && confirm(reply.confirm)) reply = await post(url, [...fields, ["confirmed", "on"]]);
+    if (reply.confirm && confirm(reply.confirm)) reply = await post(url, [...fields, ["confirmed", reply.state ?? ""]]);
     if (reply.location) {
       // The button stays busy until the next page loads, which prevents a duplicate.
       addEventListener("pagehide", () => (button.ariaBusy = null));
       sessionStorage.setItem("klog-toast", reply.message ?? "");
-      return location.assign(reply.location);
+      return location.assign(urlOf(reply.location));
     }
-    if (reply.message) {
-      toast(reply.message);
-      refresh();
-    }
+    if (reply.message && status) status.textContent = reply.message;
+    else if (reply.message) toast(reply.message);
+    if (document.querySelector("[data-live]")) refresh();
   } catch (error) {
     if (alert) alert.textContent = messageOf(error);
     else toast(messageOf(error), "bad");
@@ -55,15 +58,19 @@ async function submit(form, button) {
   button.ariaBusy = null;
 }
 
-/** @param {HTMLFormElement} form */
-async function showCommand(form) {
+/**
+ * @param {HTMLFormElement} form
+ * @param {boolean} isEdited whether to show why the form has no command
+ */
+async function showCommand(form, isEdited = true) {
   preview.abort();
   preview = new AbortController();
   const { signal } = preview;
+  const fields = fieldsOf(form).filter(([name]) => !form.querySelector(`[name="${name}"][type=password]`));
   try {
-    setText("#command", (await post(form.action, [["preview", "on"], ...fieldsOf(form)], signal)).command ?? "");
+    setText("#command", (await post(form.action, [["preview", "on"], ...fields], signal)).command ?? "");
   } catch (error) {
-    if (!signal.aborted) setText("#command", `# ${messageOf(error).replace(/\s+/g, " ")}`);
+    if (isEdited && !signal.aborted) setText("#command", `# ${messageOf(error).replace(/\s+/g, " ")}`);
   }
 }
 
@@ -76,6 +83,7 @@ function applyFilter(form) {
 /** @param {HTMLFormElement} form */
 function edited(form) {
   clearTimeout(debounce);
+  form.querySelector("[role=status]")?.replaceChildren();
   if ("preview" in form.dataset) debounce = setTimeout(showCommand, DEBOUNCE_MS, form);
   if ("filter" in form.dataset) debounce = setTimeout(applyFilter, DEBOUNCE_MS, form);
   if (form.dataset.outdates) document.querySelector(form.dataset.outdates)?.remove();
@@ -114,9 +122,12 @@ document.addEventListener("submit", (event) => {
 
 for (const form of document.forms) {
   form.addEventListener("input", () => edited(form));
+  form.addEventListener("change", ({ target }) => target instanceof Element && target.matches("[data-submits]") && form.requestSubmit());
   form.addEventListener("click", ({ target }) => target instanceof Element && editorClicked(form, target));
-  if (form.matches("[data-preview]:valid:not(:has(button:disabled))")) showCommand(form);
 }
+
+const previewed = document.querySelector("form[data-preview]");
+if (previewed instanceof HTMLFormElement && previewed.matches(":valid:not(:has(button:disabled))")) showCommand(previewed, false);
 
 const message = sessionStorage.getItem("klog-toast");
 sessionStorage.removeItem("klog-toast");

@@ -60,7 +60,7 @@ export async function refresh() {
     const next = parse(await (await request(location.href, { signal })).text());
     if (!region) return location.reload();
     patch(region, find("[data-live]", next));
-    patch(find("#command"), find("#command", next));
+    for (const selector of ["#command", ".target"]) patch(find(selector), find(selector, next));
     intervalMs = Number(find("#main", next).dataset.refreshMs);
     setText("#stale", "");
   } catch (error) {

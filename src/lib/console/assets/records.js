@@ -1,11 +1,11 @@
 // Fills the record list from the scan stream. Closing the stream ends the scan on the server.
 
-import { find, messageOf, paragraph, parse, request, setText } from "./dom.js";
+import { find, messageOf, paragraph, parse, request, setText, urlOf } from "./dom.js";
 
 /**
  * One line of the stream. If `error` is set, only `retry` is too.
  * @typedef {object} ScanEvent
- * @property {string} rows HTML of the next rows, newest first
+ * @property {string} rows HTML of the next rows
  * @property {number} scanned offsets read so far
  * @property {number} total offsets in the range
  * @property {string | null} cursor where the next page starts, if anything is left
@@ -23,6 +23,7 @@ const PLACEHOLDERS = { header: "NAME or NAME:REGEX", jq: "select(.value.total > 
 
 const params = new URLSearchParams(location.search);
 const isTail = Boolean(params.get("tail"));
+const isOldestFirst = params.get("order") === "oldest" && !isTail;
 let scan = new AbortController();
 
 /**
@@ -34,7 +35,7 @@ function setState(state, status) {
   setText("#scan-status", status);
   find("#toggle").hidden = !isTail && !isRunning();
   if (isTail) setText("#toggle", isRunning() ? "Pause" : "Resume");
-  find("#older").hidden = isRunning() || !find("#older").hasAttribute("href");
+  find("#next").hidden = isRunning() || !find("#next").hasAttribute("href");
 }
 
 function isRunning() {
@@ -46,7 +47,8 @@ function isRunning() {
  * @returns {AsyncGenerator<ScanEvent>}
  */
 async function* events(signal) {
-  const reader = (await request(`scan?${params}`, { signal })).body?.pipeThrough(new TextDecoderStream()).getReader();
+  const response = await request(`${find("#records").dataset.scan}?${params}`, { signal });
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let partial = "";
   while (reader) {
     const { done, value } = await reader.read();
@@ -60,12 +62,13 @@ async function* events(signal) {
 /** @param {ScanEvent} event */
 function showProgress({ scanned, total, cursor, done, full }) {
   const count = find("#rows").childElementCount;
-  const older = find("#older");
-  older.textContent = full ? "Older" : "Continue the search";
-  if (cursor && !isTail) older.setAttribute("href", `?${new URLSearchParams({ ...Object.fromEntries(params), before: cursor })}`);
-  else older.removeAttribute("href");
+  const next = find("#next");
+  const [order, label, name] = isOldestFirst ? ["oldest first", "Newer", "after"] : ["newest first", "Older", "before"];
+  next.textContent = full ? label : "Continue the search";
+  if (cursor && !isTail) next.setAttribute("href", `?${new URLSearchParams({ ...Object.fromEntries(params), [name]: cursor })}`);
+  else next.removeAttribute("href");
   find("#progress").setAttribute("value", String(scanned / (total || 1)));
-  const progress = params.get("q") ? `searched ${scanned.toLocaleString("en")} of ${total.toLocaleString("en")} offsets` : "newest first";
+  const progress = params.get("q") ? `searched ${scanned.toLocaleString("en")} of ${total.toLocaleString("en")} offsets` : order;
   setState(done ? "done" : "scanning", `${count} ${count === 1 ? "record" : "records"} · ${progress}`);
 }
 
@@ -117,9 +120,12 @@ async function loadDetail({ target: row }) {
   if (!(row instanceof HTMLDetailsElement) || !row.open) return;
   if (isTail) stop("paused");
   if (row.querySelector(".record-detail")) return;
-  const detail = await request(row.dataset.url ?? "")
+  const url = urlOf(row.dataset.path ?? "");
+  const detail = await request(url)
     .then(async (response) => find(".record-detail", parse(await response.text())))
     .catch((error) => paragraph("padded muted", messageOf(error)));
+  // The links are relative to the record's own page.
+  for (const link of detail.querySelectorAll("a")) link.href = new URL(link.getAttribute("href") ?? "", url).href;
   row.lastElementChild?.replaceWith(detail);
 }
 
@@ -128,16 +134,19 @@ function showPlaceholder() {
   find("#search").setAttribute("placeholder", PLACEHOLDERS[field] ?? "Regular expression");
 }
 
+if (document.querySelector("#search-in")) {
+  find("#search-in").addEventListener("change", showPlaceholder);
+  showPlaceholder();
+}
+
 if (document.querySelector("#records")) {
   find("#toggle").addEventListener("click", () => (isRunning() ? stop("paused") : start()));
   find("#rows").addEventListener("toggle", loadDetail, true);
-  find("#search-in").addEventListener("change", showPlaceholder);
   // Browsers allow six connections per host, so tails in background tabs must not hold one.
   document.addEventListener("visibilitychange", () => {
     if (document.hidden && isTail && isRunning()) stop("hidden");
     else if (!document.hidden && find("#records").dataset.state === "hidden") start();
   });
   addEventListener("pagehide", () => isRunning() && stop("hidden"));
-  showPlaceholder();
   start();
 }

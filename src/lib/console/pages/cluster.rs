@@ -12,7 +12,7 @@ use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::topology::{self, Health};
-use crate::console::{Console, TOKEN_VARIABLE, chart, render};
+use crate::console::{Console, TOKEN_VARIABLE, chart, render, table};
 use crate::types::BrokerId;
 
 const CHART_WIDTH: u32 = 540;
@@ -39,7 +39,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         "live_count": cluster.brokers.len(),
         "topics_count": cluster.topics.values().filter(|topic| !topic.internal).count(),
         "health": Health::of(cluster.topics.values()),
-        "nodes": nodes(console, &cluster),
+        "nodes": table::sorted(request, nodes(console, &cluster)),
         "records": { "latest": latest(&records), "svg": chart::area(&records, CHART_WIDTH, render::compact)? },
         "bytes": { "latest": latest(&bytes), "svg": chart::area(&bytes, CHART_WIDTH, render::size)? },
     });
@@ -89,23 +89,34 @@ pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
     ids.into_iter().map(describe).collect()
 }
 
-/// Runs `klog cluster ACTION NODE`. As a process it completes even if the tab closes, and started nodes are not the console's children.
 pub async fn act(request: &PageRequest) -> Result<Response> {
-    let config = &request.console.config;
-    let home = config.local.as_ref().ok_or_else(|| PageError::invalid("only the nodes of a local cluster can be controlled"))?;
     let known = ACTIONS.into_iter().find(|(action, _)| *action == request.text("action"));
     let (action, past) = known.ok_or_else(|| PageError::not_found("unknown node action"))?;
     let node = request.required_number::<i32>("node")?.to_string();
+    let command = run(request, &[action, &node], &format!("{action} node {node}")).await?;
+    render::message(format!("{past} node {node}\n{command}"))
+}
 
+pub async fn remove_fault(request: &PageRequest) -> Result<Response> {
+    let id = request.required_number::<u64>("id")?.to_string();
+    let command = run(request, &["fault", "remove", &id], &format!("remove fault {id}")).await?;
+    render::message(format!("Removed fault {id}\n{command}"))
+}
+
+/// Runs `klog cluster ARGS` and returns that command. A process completes even if the tab closes, and the nodes that it starts are not the
+/// console's children.
+async fn run(request: &PageRequest, args: &[&str], purpose: &str) -> Result<CommandLine> {
+    let config = &request.console.config;
+    let home = config.local.as_ref().ok_or_else(|| PageError::invalid("only a local cluster can be controlled"))?;
     let mut process = tokio::process::Command::new(&config.program);
-    process.arg0("klog").args(["cluster", action, &node, "--quiet"]).env(VARIABLE, home.folder()).env_remove(TOKEN_VARIABLE);
+    process.arg0("klog").arg("cluster").args(args).arg("--quiet").env(VARIABLE, home.folder()).env_remove(TOKEN_VARIABLE);
     let output = process.stdin(Stdio::null()).output().await.map_err(PageError::internal)?;
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        return Err(PageError::conflict(format!("cannot {action} node {node}: {}", stderr.trim().trim_start_matches("klog: "))));
+        let reason = Vec::from_iter(stderr.lines().filter(|line| !line.trim_start().starts_with("hint: "))).join("\n");
+        return Err(PageError::conflict(format!("cannot {purpose}: {}", reason.trim_start_matches("klog: "))));
     }
     let has_name = Home::named(&home.name()).is_ok_and(|named| named.folder() == home.folder());
     let name = if has_name { home.name() } else { home.folder().display().to_string() };
-    let command = CommandLine::new("cluster", String::new()).arg(action).arg(&node).flag("--name", &name);
-    Ok(render::json(&json!({ "message": format!("{past} node {node}\n{command}") })))
+    Ok(args.iter().fold(CommandLine::new("cluster", String::new()), CommandLine::arg).flag("--name", &name))
 }

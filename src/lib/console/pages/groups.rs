@@ -1,23 +1,28 @@
-//! Consumer groups and share groups: members, lag and offset resets.
+//! Consumer groups and share groups: members, lag, offset resets and deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
 use serde_json::{Value, json};
 
+use super::topics;
 use crate::client::GroupMember;
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::history::Series;
 use crate::console::request::{PageRequest, encode};
-use crate::console::{chart, render, topology};
+use crate::console::scan::query::in_utc;
+use crate::console::{chart, render, table, topology};
 use crate::toolkit::Reporter;
+use crate::toolkit::format::text::count_of;
 use crate::toolkit::format::time::now_ms;
-use crate::toolkit::groups::{self, GroupState};
+use crate::toolkit::groups::{self, GroupState, TopicReader};
 use crate::toolkit::lag::LagSnapshot;
 use crate::toolkit::reset::{ResetPlan, ResetTarget};
-use crate::types::{Offset, TopicPartition};
+use crate::types::{Offset, TopicPartition, visible};
 
+/// The stylesheet shows one of these charts, whose labels would be too small if it scaled the other.
 const CHART_WIDTH: u32 = 1120;
+const NARROW_CHART_WIDTH: u32 = 480;
 
 /// A previewed change: the partition, its current offset and its new offset.
 type PlannedOffset = (String, Option<i64>, i64);
@@ -30,41 +35,53 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
         warnings.warn(&format!("The groups of node {broker} are missing: {error}"));
     }
     let names: Vec<_> = listings.into_iter().map(|listing| listing.group).filter(|name| request.filter_matches(name)).collect();
-    let (names, pager) = request.paginate(&names)?;
-    let described = groups::describe(&admin, names).await;
+    let described = groups::describe(&admin, &names[table::needed(request, names.len())?]).await;
     let states: Vec<_> = described.iter().filter_map(|(_, state)| state.as_ref().ok()).collect();
     let lags = groups::fetch_lags(client, &states, &warnings).await?;
     let rows = Vec::from_iter(described.iter().map(|(name, state)| match state {
         Ok(state) => summary(state, &lags),
         Err(error) => json!({ "name": name, "error": error.to_string() }),
     }));
+    let (rows, pager) = table::arrange(request, rows, names.len())?;
     let context = json!({ "command": request.command("group list"), "groups": rows, "pager": pager, "warnings": warnings.take() });
     render::page(request, "groups", context)
+}
+
+/// Lists the groups that read a topic, with their lag in it.
+pub async fn of_topic(request: &PageRequest) -> Result<Response> {
+    let (topic, warnings) = (topics::find(request).await?.name, Warnings::default());
+    let readers = Box::pin(groups::readers(request.console.client().await?, std::slice::from_ref(&topic), &warnings)).await?;
+    let rows = readers.iter().map(|TopicReader { info, lag, .. }| {
+        json!({ "name": info.group, "kind": info.kind.as_str(), "state": info.state, "members": info.members_count(), "lag": lag.value() })
+    });
+    let (rows, pager) = table::arrange(request, rows.collect(), readers.len())?;
+    let command = request.command("topic describe").arg(&topic).switch("--groups", true);
+    render::page(request, "topic_consumers", json!({ "command": command, "groups": rows, "pager": pager, "warnings": warnings.take() }))
 }
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
     let (state, warnings) = (find(request).await?, Warnings::default());
     let lags = groups::fetch_lags(request.console.client().await?, &[&state], &warnings).await?;
     let rows = state.rows(&lags);
-    let (shown, pager) = request.paginate(&rows)?;
-    let partitions = shown.iter().map(|row| {
+    let partitions = rows.iter().map(|row| {
         json!({
             "topic": row.tp.topic.as_str(),
             "index": row.tp.partition.get(),
             "committed": row.committed.map(|committed| committed.offset.get()),
             "end": row.end.map(Offset::get),
             "lag": row.lag,
-            "members": Vec::from_iter(row.members.iter().map(|member| &member.client_id)),
+            "clients": Vec::from_iter(row.members.iter().map(|member| &member.client_id)),
         })
     });
+    let (partitions, pager) = table::arrange(request, partitions.collect(), rows.len())?;
     let points = request.console.history.samples().lag.get(&state.info.group).map(Series::points).unwrap_or_default();
     let context = json!({
         "command": request.command("group describe").arg(&state.info.group),
         "group": summary(&state, &lags),
-        "members": Vec::from_iter(state.info.members.iter().map(member)),
-        "partitions": Vec::from_iter(partitions),
+        "members": table::sorted(request, state.info.members.iter().map(member).collect()),
+        "partitions": partitions,
         "lag_max": rows.iter().filter_map(|row| row.lag).max(),
-        "svg": chart::area(&points, CHART_WIDTH, render::compact)?,
+        "svg": chart::area(&points, CHART_WIDTH, render::compact)? + chart::area(&points, NARROW_CHART_WIDTH, render::compact)?.as_str(),
         "pager": pager,
         "warnings": warnings.take(),
     });
@@ -98,11 +115,31 @@ fn member(member: &GroupMember) -> Value {
     json!({ "id": member.id, "instance": member.instance_id, "client": member.client_id, "host": member.host, "assigned": assigned })
 }
 
+/// Deletes a group, unless it has committed offsets since the confirmation was requested.
+pub async fn delete(request: &PageRequest) -> Result<Response> {
+    let (state, name) = (find(request).await?, request.text("name"));
+    if state.info.members_count() != Some(0) {
+        return Err(PageError::conflict(format!("group '{name}' has active members: stop its consumers first")));
+    }
+    let offsets = json!(Vec::from_iter(state.committed.iter().map(|(tp, at)| format!("{tp}:{}", at.offset)))).to_string();
+    if !request.has("confirmed") {
+        let partitions = count_of(state.committed.len() as u64, "partition");
+        return render::confirm(format!("Delete group '{}' and its offsets in {partitions}?", visible(name)), &offsets);
+    }
+    if request.text("confirmed") != offsets {
+        return Err(PageError::conflict(format!("group '{name}' has just committed offsets, so it was not deleted")));
+    }
+    for (_, deleted) in request.console.dedicated_client().await?.admin().delete_groups(std::slice::from_ref(&state.info.group)).await? {
+        deleted?;
+    }
+    render::done(format!("Deleted group {}", visible(name)), "/groups".to_owned())
+}
+
 pub async fn preview_reset(request: &PageRequest) -> Result<Response> {
     let (state, warnings) = (find(request).await?, Warnings::default());
     let to = if request.has("to") { request.text("to").trim() } else { "earliest" };
     let scope = [request.text("topic"), request.text("partition")].join(":");
-    let command = request.command("group reset").arg(&state.info.group).flag("--to", to).flag("-t", scope.trim_end_matches(':'));
+    let command = request.command("group reset").arg(&state.info.group).flag("--to", &in_utc(to)).flag("-t", scope.trim_end_matches(':'));
     let mut context = json!({ "command": command, "group": summary(&state, &LagSnapshot::default()), "to": to });
     if request.has("to") {
         match plan_reset(request, to, &warnings).await {
@@ -120,7 +157,11 @@ async fn plan_reset(request: &PageRequest, to: &str, warnings: &Warnings) -> Res
         ("", Some(_)) => return Err(PageError::invalid("select a topic to reset a single partition")),
         (topic, partition) => vec![(topic.to_owned(), partition.map(|partition| BTreeSet::from([partition])))],
     };
-    let (target, client) = (ResetTarget::parse(to, now_ms())?, request.console.dedicated_client().await?);
+    let target = ResetTarget::parse(&in_utc(to), now_ms()).map_err(|_| {
+        let expected = "earliest, latest, an offset, a shift such as -100, or a past time such as @-1h or 2026-01-31 12:00";
+        PageError::invalid(format!("invalid position '{to}': use {expected}"))
+    })?;
+    let client = request.console.dedicated_client().await?;
     Ok(planned_offsets(&Box::pin(ResetPlan::new(&client, request.text("name"), &target, &topics, warnings)).await?))
 }
 

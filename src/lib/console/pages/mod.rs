@@ -1,14 +1,18 @@
 //! The routes. A GET never changes anything, which is how the guard enforces read-only mode.
 
+mod acls;
 mod cluster;
 mod configs;
 mod groups;
 mod produce;
 mod record;
 mod records;
+mod redrive;
 mod replicas;
 mod schemas;
+mod topic_schemas;
 mod topics;
+mod users;
 
 use std::sync::Arc;
 
@@ -32,20 +36,24 @@ macro_rules! routes {
     ($($method:ident $path:literal => $handler:path,)*) => { &[$((MethodFilter::$method, $path, |request| Box::pin($handler(request)))),*] };
 }
 
-/// Groups and subjects are named in the query, because a name such as `..` cannot be a path segment.
+/// Groups, subjects and users are named in the query, because a name such as `..` cannot be a path segment.
 const ROUTES: &[(MethodFilter, &str, Handler)] = routes! {
     GET "/" => cluster::show,
     POST "/nodes/{node}/{action}" => cluster::act,
+    POST "/faults/remove" => cluster::remove_fault,
     GET "/topics" => topics::list,
     GET "/create-topic" => topics::create_form,
     POST "/create-topic" => topics::create,
-    GET "/topics/{topic}" => replicas::show,
+    GET "/topics/{topic}" => records::show,
+    GET "/topics/{topic}/partitions" => replicas::show,
+    GET "/topics/{topic}/consumers" => groups::of_topic,
     GET "/topics/{topic}/manage" => topics::manage,
     POST "/topics/{topic}/grow" => topics::grow,
+    POST "/topics/{topic}/purge" => topics::purge,
     POST "/topics/{topic}/delete" => topics::delete,
     GET "/topics/{topic}/configs" => configs::list,
     GET "/topics/{topic}/configs/{config}" => configs::form,
-    POST "/topics/{topic}/configs/{config}" => configs::alter,
+    POST "/topics/{topic}/configs/{config}" => configs::alter_topic,
     GET "/topics/{topic}/records" => records::show,
     GET "/topics/{topic}/scan" => records::scan,
     GET "/topics/{topic}/export" => records::export,
@@ -53,12 +61,28 @@ const ROUTES: &[(MethodFilter, &str, Handler)] = routes! {
     GET "/topics/{topic}/records/{partition}/{offset}/{part}" => record::download,
     GET "/topics/{topic}/produce" => produce::form,
     POST "/produce" => produce::send,
+    GET "/topics/{topic}/redrive" => redrive::preview,
+    POST "/topics/{topic}/redrive" => redrive::send,
     GET "/groups" => groups::list,
     GET "/groups/show" => groups::show,
     GET "/groups/reset" => groups::preview_reset,
     POST "/groups/reset" => groups::reset,
+    POST "/groups/delete" => groups::delete,
     GET "/schemas" => schemas::list,
     GET "/schemas/show" => schemas::show,
+    GET "/schemas/register" => schemas::register_form,
+    POST "/schemas/register" => schemas::register,
+    GET "/configs" => configs::list,
+    GET "/configs/{config}" => configs::form,
+    POST "/configs/{config}" => configs::alter_broker,
+    GET "/users" => users::list,
+    GET "/users/edit" => users::form,
+    POST "/users/edit" => users::save,
+    POST "/users/delete" => users::delete,
+    GET "/acls" => acls::list,
+    GET "/acls/add" => acls::form,
+    POST "/acls/add" => acls::add,
+    POST "/acls/remove" => acls::remove,
 };
 
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
@@ -84,7 +108,15 @@ pub fn router(console: Arc<Console>) -> Router {
         router = router.route(path, get(move || async move { ([(header::CONTENT_TYPE, content_type)], text).into_response() }));
     }
     let guard = axum::middleware::from_fn_with_state(Arc::clone(&console), guard::middleware);
-    router.layer(DefaultBodyLimit::max(FORM_BYTES_MAX)).layer(guard).with_state(console)
+    let router: Router = router.layer(DefaultBodyLimit::max(FORM_BYTES_MAX)).with_state(console);
+    // A router's layers run after its routing, and the guard may change the path.
+    Router::new().fallback_service(router).layer(guard)
+}
+
+/// Returns whether a route's path starts with this segment.
+pub fn is_section(segment: &str) -> bool {
+    let mut paths = ROUTES.iter().map(|(_, path, _)| path).chain(STATIC_FILES.iter().map(|(path, ..)| path));
+    paths.any(|path| path.split('/').nth(1) == Some(segment))
 }
 
 async fn dispatch(console: Arc<Console>, http: Request, handler: Handler) -> Response {

@@ -5,7 +5,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::{blocking, record, topics};
+use super::topic_schemas::TopicSchemas;
+use super::{blocking, record, topic_schemas, topics};
 use crate::client::{Header, NewRecord, Producer};
 use crate::console::command::quote;
 use crate::console::error::{PageError, Result};
@@ -13,13 +14,11 @@ use crate::console::payload::{as_text, hex, parse_hex};
 use crate::console::render;
 use crate::console::request::PageRequest;
 use crate::console::scan::decode::Decoder;
-use crate::registry::serdes::{RecordPart, SchemaId, Serializer};
-use crate::schema::{Scalars, SchemaType};
+use crate::console::scan::formats::Formats;
+use crate::registry::serdes::{RecordPart, Serializer};
+use crate::schema::Scalars;
 use crate::toolkit::format::record::RecordView;
 use crate::types::PartitionIndex;
-
-/// The position of the message indexes in a Protobuf payload. A zero there means the schema's first message.
-const MESSAGE_INDEXES_AT: usize = 5;
 
 type Nullable = Option<Vec<u8>>;
 
@@ -29,7 +28,11 @@ pub async fn form(request: &PageRequest) -> Result<Response> {
         let record = record::fetch(request).await?;
         blocking(request, move |request| copy_of(request, &record.view(&record.headers()))).await?
     } else {
-        json!({ "key": editable(None), "value": editable(Some(b"")), "headers": [] })
+        let TopicSchemas { selectors: [key, value], warning } = Box::pin(topic_schemas::detect(request)).await?;
+        let field = |schema: Option<String>, default: Option<&[u8]>| {
+            schema.map_or_else(|| editable(default), |schema| json!({ "encoding": "schema", "text": "", "schema": schema }))
+        };
+        json!({ "key": field(key, None), "value": field(value, Some(b"")), "headers": [], "warnings": Vec::from_iter(warning) })
     };
     context["command"] = json!(request.command("produce").arg(&topic.name));
     context["has_registry"] = json!(request.console.config.registry.is_some());
@@ -47,21 +50,17 @@ fn editable(bytes: Option<&[u8]>) -> Value {
 
 fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
     if stored.headers.len() > record::HEADERS_MAX {
-        return Err(PageError::invalid("the record has too many headers to edit: use 'klog consume -J' and 'klog produce -J'"));
+        return Err(PageError::invalid(format!("the record has more than {} headers, too many to edit here", record::HEADERS_MAX)));
     }
-    let mut decoder = Decoder::new(&request.console, stored.topic, request.has("raw"));
+    let mut decoder = Decoder::new(&request.console, stored.topic, Formats::parse(request)?);
     let (shown, _) = decoder.decode(stored);
     let texts = [shown.key, shown.value].map(|bytes| String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned());
     let field = |index: usize, bytes: Option<&[u8]>| {
-        let (Some(bytes), Some(decoded)) = (bytes, decoder.decoded[index]) else { return editable(bytes) };
-        let text = if decoded.is_json { texts[index].clone() } else { json!(texts[index]).to_string() };
-        // The user must name the schema if its id alone could select another message type.
-        let schema = match decoded.schema {
-            Some((kind, SchemaId::Id(id))) if kind != SchemaType::Protobuf || bytes.get(MESSAGE_INDEXES_AT) == Some(&0) => {
-                format!("id:{id}")
-            }
-            _ => String::new(),
+        let (Some(bytes), Some(decoded)) = (bytes, decoder.decoded[index].filter(|decoded| decoded.schema.is_some())) else {
+            return editable(bytes);
         };
+        let text = if decoded.is_json { texts[index].clone() } else { json!(texts[index]).to_string() };
+        let schema = topic_schemas::selector(decoded, bytes);
         let original = STANDARD.encode(bytes);
         json!({ "encoding": "schema", "text": text, "schema": schema, "original": original, "digest": digest(&schema, &text) })
     };
@@ -81,12 +80,30 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
         let command = request.command("produce").arg(&topic).flag("-p", request.text("partition")).switch("-J", true);
         return render::preview(format!("printf '%s\\n' {} | {command}", quote(&draft.envelope().to_string())));
     }
+    if !request.has("confirmed")
+        && let Some(risk) = Box::pin(risk_of_text(request)).await?
+    {
+        return render::confirm(format!("{risk}\n\nProduce plain text anyway?"), "on");
+    }
     let headers: Vec<_> = draft.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
     let record = NewRecord { key: draft.key.as_deref(), value: draft.value.as_deref(), headers: &headers, timestamp: None, partition };
     let producer = Producer::new(&request.console.dedicated_client().await?, |_| {});
     let (partition, stored) = producer.topic(&topic).await?.send(&record).await?;
     let offset = stored.base_offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default();
     render::done(format!("Produced to partition {partition}{offset}"), format!("/topics/{topic}/records"))
+}
+
+/// Explains why consumers may be unable to read a key or value that is sent as text.
+async fn risk_of_text(request: &PageRequest) -> Result<Option<String>> {
+    let is_text = |part: RecordPart| request.text(&format!("{part}_encoding")) == "text";
+    let parts = [RecordPart::Key, RecordPart::Value];
+    if !parts.into_iter().any(is_text) {
+        return Ok(None);
+    }
+    let TopicSchemas { selectors, warning } = Box::pin(topic_schemas::detect(request)).await?;
+    let (topic, mismatch) = (request.topic()?, parts.into_iter().zip(selectors).find(|(part, schema)| is_text(*part) && schema.is_some()));
+    let risk = mismatch.map(|(part, _)| format!("The {part}s of {topic} have a schema. Its consumers may fail on a record without one."));
+    Ok(risk.or(warning.filter(|_| is_text(RecordPart::Value))))
 }
 
 /// The record that the form describes.

@@ -7,6 +7,7 @@ use super::blocking;
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::scan::decode::{Decoder, OwnedRecord};
+use crate::console::scan::formats::{FORMAT_PARAMS, Formats};
 use crate::console::{payload, render, scan};
 use crate::types::{Offset, PartitionIndex, TopicPartition};
 
@@ -21,13 +22,14 @@ pub async fn fetch(request: &PageRequest) -> Result<OwnedRecord> {
 }
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
-    let record = fetch(request).await?;
+    let (formats, record) = (Formats::parse(request)?, fetch(request).await?);
     blocking(request, move |request| {
         let headers = record.headers();
         let stored = record.view(&headers);
-        let mut decoder = Decoder::new(&request.console, stored.topic, request.has("raw"));
+        let mut decoder = Decoder::new(&request.console, stored.topic, formats);
         let (shown, _) = decoder.decode(&stored);
-        let mut parts = [shown.key, shown.value].map(payload::detail);
+        let [key_style, value_style] = formats.styles();
+        let mut parts = [payload::detail(shown.key, key_style), payload::detail(shown.value, value_style)];
         for ((part, bytes), decoded) in parts.iter_mut().zip([stored.key, stored.value]).zip(decoder.decoded) {
             part["size"] = json!(bytes.map(<[u8]>::len));
             part["schema"] = json!(decoded.and_then(|decoded| decoded.schema).map(|(kind, id)| format!("{kind}, {id}")));
@@ -36,7 +38,8 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         let command = command.flag("-o", &stored.offset.to_string()).flag("-c", "1");
         let listed = headers.iter().take(HEADERS_MAX).map(|header| [Some(header.name), header.value].map(payload::inline));
         let context = json!({
-            "command": scan::query::with_output_flags(request, command),
+            "command": formats.add_flags(request, command),
+            "formats": request.query(FORMAT_PARAMS),
             "parts": [("key", &parts[0]), ("value", &parts[1])],
             "headers": Vec::from_iter(listed),
             "headers_count": headers.len(),

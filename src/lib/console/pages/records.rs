@@ -10,10 +10,11 @@ use serde_json::{Value, json};
 
 use super::topics;
 use crate::console::error::{PageError, Result};
-use crate::console::payload::Preview;
+use crate::console::payload::{Preview, Style};
 use crate::console::render;
 use crate::console::request::PageRequest;
-use crate::console::scan::merge::NewestFirst;
+use crate::console::scan::formats::{FORMAT_PARAMS, FORMATS, Formats};
+use crate::console::scan::merge::{Merge, Order};
 use crate::console::scan::query::{RecordQuery, SELECTION, format_cursor, parse_cursor};
 use crate::console::scan::{self, Output, Scanner};
 use crate::toolkit::format::csv_output::CsvWriter;
@@ -39,6 +40,8 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         "command": RecordQuery::parse(request).ok().map(|query| query.command(request, PAGE_LEN)),
         "partitions": topic.partitions.len(),
         "selection": request.query(SELECTION),
+        "formats": FORMATS,
+        "selected_formats": Formats::parse(request).unwrap_or(Formats::AUTO).0,
     });
     render::page(request, "records", context)
 }
@@ -57,7 +60,8 @@ fn send(output: &Output, event: &Value) -> Result<()> {
 
 /// Sends one page. A live tail then keeps sending the newest page of the records that were appended since.
 fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> Result<()> {
-    let mut cursor = parse_cursor(request.text("before"))?;
+    let mut cursor = parse_cursor(request.text(if query.order == Order::OldestFirst { "after" } else { "before" }))?;
+    let format_query = request.query(FORMAT_PARAMS);
     let mut scanner = Scanner::new(&request.console, query, output)?;
     let mut shown_ends = BTreeMap::new();
     loop {
@@ -66,17 +70,21 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
         let unread = ranges.iter().map(|(tp, range)| {
             let (index, end) = (tp.partition.get(), range.end.get());
             let start = range.start.get().max(shown_ends.insert(index, end).unwrap_or(0));
-            (index, start..end.min(cursor.get(&index).copied().unwrap_or(end)))
+            match (query.order, cursor.get(&index)) {
+                (_, None) => (index, start..end),
+                (Order::NewestFirst, Some(before)) => (index, start..end.min(*before)),
+                (Order::OldestFirst, Some(after)) => (index, start.max(*after)..end),
+            }
         });
-        let mut merge = NewestFirst::new(unread.collect(), PAGE_LEN);
+        let mut merge = Merge::<Row>::new(unread.collect(), PAGE_LEN, query.order);
         let (started, total, mut wanted) = (Instant::now(), merge.unread_count(), PAGE_LEN);
         loop {
-            let rows: Vec<Value> = std::iter::from_fn(|| merge.pop()).take(wanted).map(Row::json).collect();
+            let rows: Vec<Value> = std::iter::from_fn(|| merge.pop()).take(wanted).map(|row| row.json(query.formats)).collect();
             wanted -= rows.len();
             cursor.extend(merge.cursor());
             let done = wanted == 0 || merge.is_finished() || started.elapsed() > SEARCH_TIME;
             let event = json!({
-                "rows": render::fragment("record_rows", &json!({ "topic": query.topic.as_str(), "raw": query.raw, "rows": rows }))?,
+                "rows": render::fragment("record_rows", &json!({ "topic": query.topic.as_str(), "formats": format_query, "rows": rows }))?,
                 "scanned": total - merge.unread_count(),
                 "total": total,
                 "cursor": (!merge.is_finished()).then(|| format_cursor(&cursor)),
@@ -98,15 +106,15 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
     }
 }
 
-fn read_windows(scanner: &mut Scanner<'_>, merge: &mut NewestFirst<Row>, ranges: &Ranges) -> Result<()> {
+fn read_windows(scanner: &mut Scanner<'_>, merge: &mut Merge<Row>, ranges: &Ranges) -> Result<()> {
     let (started, windows) = (Instant::now(), merge.windows());
     let offsets = |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
     let ranges = ranges.keys().filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?))).collect();
-    let first_timestamps = scanner.read(ranges, &mut |view, _, results| {
+    let timestamps = scanner.read(ranges, &mut |view, _, results| {
         merge.push(view.partition, view.offset, view.timestamp, Row::of(view, results));
         Ok(())
     })?;
-    merge.complete(&windows, &first_timestamps, started.elapsed() < QUICK_ROUND);
+    merge.complete(&windows, &timestamps, started.elapsed() < QUICK_ROUND);
     Ok(())
 }
 
@@ -126,13 +134,14 @@ impl Row {
         Row { partition, offset, timestamp, key: Preview::of(view.key), value, is_projected: jq_results.is_some() }
     }
 
-    fn json(self) -> Value {
+    fn json(self, formats: Formats) -> Value {
+        let [key_style, value_style] = formats.styles();
         json!({
             "partition": self.partition,
             "offset": self.offset,
             "time": super::record::utc_time(self.timestamp),
-            "key": self.key.json(),
-            "value": self.value.json(),
+            "key": self.key.json(key_style),
+            "value": self.value.json(if self.is_projected { Style::Detect } else { value_style }),
             "is_projected": self.is_projected,
         })
     }

@@ -11,7 +11,7 @@ use crate::client::{Client, ClientError, PartitionInfo, TopicInfo, Topics};
 use crate::console::error::Result;
 use crate::console::history::ReplicaOffsets;
 use crate::console::request::PageRequest;
-use crate::console::{render, topology};
+use crate::console::{render, table, topology};
 use crate::types::BrokerId;
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
@@ -22,7 +22,8 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         topics::find(request).await?;
         return Err(ClientError::UnknownTopic { topic: name }.into());
     };
-    let (partitions, pager) = request.paginate(&topic.partitions)?;
+    let (page, pager) = table::page_of(request, topic.partitions.len())?;
+    let partitions = &topic.partitions[page];
     let client = console.client().await?;
     // In this order, no in-sync replica appears to end before the high watermark.
     let watermarks = topology::watermarks(client, &[topic]).await;
@@ -44,7 +45,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         "partitions": rows,
         "pager": pager,
     });
-    render::page(request, "topic", context)
+    render::page(request, "topic_partitions", context)
 }
 
 async fn log_ends(client: &Client, topic: &TopicInfo, partitions: &[PartitionInfo], brokers: Vec<BrokerId>) -> ReplicaOffsets {

@@ -1,14 +1,21 @@
-//! The subjects of the schema registry, their versions, and differences between versions.
+//! The subjects of the schema registry, their versions and differences, and the registration of schemas.
 
 use axum::response::Response;
 use imara_diff::{Algorithm, Diff, InternedInput};
 use serde_json::{Value, json};
 
 use super::blocking;
+use crate::console::command::quote;
 use crate::console::error::{PageError, Result};
-use crate::console::request::PageRequest;
-use crate::console::{payload, render};
-use crate::registry::{SubjectVersion, Version};
+use crate::console::request::{PageRequest, encode};
+use crate::console::{payload, render, table};
+use crate::registry::serdes::ensure_registered;
+use crate::registry::{Reference, RegistryClient, SchemaText, SubjectVersion, Version, relative_to};
+use crate::schema::SchemaType;
+
+/// The names that `klog schema register --type` takes.
+const SCHEMA_TYPES: [(&str, SchemaType); 3] =
+    [("avro", SchemaType::Avro), ("protobuf", SchemaType::Protobuf), ("json-schema", SchemaType::Json)];
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     blocking(request, |request| {
@@ -18,8 +25,7 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
         };
         let mut subjects = registry.latest_versions()?;
         subjects.retain(|latest| request.filter_matches(&latest.subject));
-        let (subjects, pager) = request.paginate(&subjects)?;
-        let subjects = Vec::from_iter(subjects.iter().map(summary));
+        let (subjects, pager) = table::arrange(request, subjects.iter().map(summary).collect(), subjects.len())?;
         render::page(request, "schemas", json!({ "command": command, "registry": registry.url(), "subjects": subjects, "pager": pager }))
     })
     .await
@@ -27,8 +33,7 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
     blocking(request, |request| {
-        let registry = request.console.config.registry.as_ref().ok_or_else(|| PageError::not_found("no schema registry is configured"))?;
-        let subject = request.text("name");
+        let (registry, subject) = (registry_of(request)?, request.text("name"));
         let shown = registry.version(subject, request.number("version")?.map_or(Version::Latest, Version::Number))?;
         let base = request.number("compare")?.map(|number| registry.version(subject, Version::Number(number))).transpose()?;
         let get = |of: &SubjectVersion| request.registry_command("schema get").arg(format!("{subject}:{}", of.version));
@@ -46,6 +51,83 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         render::page(request, "subject", context)
     })
     .await
+}
+
+/// Shows the form. For an existing subject, it starts from the latest version.
+pub async fn register_form(request: &PageRequest) -> Result<Response> {
+    blocking(request, |request| {
+        let registry = registry_of(request)?;
+        let mut context = json!({ "command": request.registry_command("schema register").arg("SUBJECT").arg("FILE") });
+        if request.has("name") {
+            let text = registry.version(request.text("name"), Version::Latest)?.text;
+            let references = text.references.iter().map(|Reference { name, subject, version }| format!("{name}={subject}:{version}"));
+            context["references"] = json!(Vec::from_iter(references).join("\n"));
+            context["type"] = json!(SCHEMA_TYPES.iter().find(|(_, kind)| *kind == text.schema_type).map(|(name, _)| name));
+            context["schema"] = json!(payload::indented(&text.schema));
+        }
+        render::page(request, "schema_register", context)
+    })
+    .await
+}
+
+/// Checks a schema against the subject's compatibility level. Then registers it, unless `check` is set.
+pub async fn register(request: &PageRequest) -> Result<Response> {
+    blocking(request, |request| {
+        let (registry, subject) = (registry_of(request)?, request.text("subject").trim());
+        if subject.is_empty() {
+            return Err(PageError::invalid("enter a subject, such as orders-value"));
+        }
+        let known = SCHEMA_TYPES.into_iter().find(|(name, _)| *name == request.text("type"));
+        let (type_name, schema_type) = known.ok_or_else(|| PageError::invalid("select a schema type"))?;
+        let lines = request.text("references").lines().map(str::trim).filter(|line| !line.is_empty());
+        if request.has("preview") {
+            let command = request.registry_command("schema register").arg(subject).arg("-").flag("--type", type_name);
+            let command = lines.fold(command, |command, line| command.flag("--reference", line));
+            return render::preview(format!("printf %s {} | {command}", quote(request.text("schema"))));
+        }
+        let references = lines.map(|line| parse_reference(registry, subject, line)).collect::<Result<_>>()?;
+        let text = SchemaText { schema_type, schema: request.text("schema").to_owned(), references };
+        let verdict = check(registry, subject, &text)?;
+        if request.has("check") {
+            return render::message(verdict);
+        }
+        let (found, is_new) = ensure_registered(registry, subject, &text, false)?;
+        let message = if is_new { format!("Registered version {} with ID {}", found.version, found.id) } else { verdict };
+        render::done(message, format!("/schemas/show?name={}&version={}", encode(&found.subject), found.version))
+    })
+    .await
+}
+
+/// Explains why the schema can be registered, or fails with the registry's reasons.
+fn check(registry: &RegistryClient, subject: &str, text: &SchemaText) -> Result<String> {
+    let is_first = registry.versions(subject, false).is_err_and(|error| error.is_not_found());
+    if !is_first && let Ok(Some(found)) = registry.lookup(subject, text, false) {
+        return Ok(format!("The subject already has this schema as version {}", found.version));
+    }
+    let reasons = registry.check(subject, None, text)?;
+    let level = registry.compatibility(Some(subject)).map(|level| format!(" ({level})")).unwrap_or_default();
+    if !reasons.is_empty() {
+        return Err(PageError::conflict(format!("The schema is not compatible with {subject}{level}:\n{}", reasons.join("\n"))));
+    }
+    Ok(if is_first {
+        format!("{subject} has no versions to check against")
+    } else {
+        format!("The schema is compatible with {subject}{level}")
+    })
+}
+
+/// Parses `NAME=SUBJECT[:VERSION]`. A subject may itself contain colons.
+fn parse_reference(registry: &RegistryClient, parent: &str, line: &str) -> Result<Reference> {
+    let parts = line.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty());
+    let (name, target) = parts.ok_or_else(|| PageError::invalid(format!("invalid reference '{line}': expected NAME=SUBJECT[:VERSION]")))?;
+    let versioned = target.rsplit_once(':').and_then(|(subject, version)| Some((subject, version.parse::<Version>().ok()?)));
+    let (subject, version) = versioned.unwrap_or((target, Version::Latest));
+    let version = registry.version(&relative_to(parent, subject), version)?.version;
+    Ok(Reference { name: name.to_owned(), subject: subject.to_owned(), version })
+}
+
+fn registry_of(request: &PageRequest) -> Result<&RegistryClient> {
+    request.console.config.registry.as_ref().ok_or_else(|| PageError::not_found("no schema registry is configured"))
 }
 
 fn summary(version: &SubjectVersion) -> Value {

@@ -1,14 +1,20 @@
-//! Lists, creates, grows and deletes topics.
+//! Lists, creates, grows, purges and deletes topics.
+
+use std::collections::BTreeSet;
 
 use axum::response::Response;
 use serde_json::{Value, json};
 
-use crate::client::{NewTopic, TopicInfo, Topics};
+use crate::client::{ConfigResource, Isolation, NewTopic, TopicInfo, Topics};
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
+use crate::console::scan::query::{format_cursor, parse_cursor};
 use crate::console::topology::{self, Health};
-use crate::console::{Console, render};
-use crate::toolkit::offsets::Watermarks;
+use crate::console::{Console, render, table};
+use crate::toolkit::format::text::count_of;
+use crate::toolkit::offsets::{self, Watermarks};
+use crate::toolkit::topic_config::policy_of;
+use crate::types::Offset;
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     let console = &request.console;
@@ -16,9 +22,9 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
     let with_internal = request.has("internal");
     let is_listed = |topic: &&TopicInfo| (with_internal || !topic.internal) && request.filter_matches(topic.name.as_str());
     let listed: Vec<_> = cluster.topics.values().filter(is_listed).collect();
-    let (topics, pager) = request.paginate(&listed)?;
+    let topics = &listed[table::needed(request, listed.len())?];
     let watermarks = topology::watermarks(console.client().await?, topics).await;
-    let rows: Vec<_> = topics.iter().map(|topic| summary(console, topic, &watermarks)).collect();
+    let (rows, pager) = table::arrange(request, topics.iter().map(|topic| summary(console, topic, &watermarks)).collect(), listed.len())?;
     let mut command = request.command("topic list").switch("-i", with_internal);
     if request.has("q") {
         command = command.switch("-r", true).arg(format!("(?i).*{}.*", regex::escape(request.text("q").trim())));
@@ -30,10 +36,13 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
 pub fn summary(console: &Console, topic: &TopicInfo, watermarks: &Watermarks) -> Value {
     let samples = console.history.samples();
     let tps = || topic.partitions.iter().map(|partition| topic.tp(partition));
+    let health = Health::of([topic]);
     json!({
         "name": topic.name.as_str(),
         "internal": topic.internal,
-        "health": Health::of([topic]),
+        "health": health,
+        "problems": health.offline + health.under_replicated,
+        "partitions": topic.partitions.len(),
         "replication_factor": topic.partitions.iter().map(|partition| partition.replicas.len()).min(),
         "records": tps().map(|tp| watermarks.of(&tp).map(|(start, end)| (end - start).get())).sum::<Option<i64>>(),
         "size": tps().map(|tp| samples.partitions.get(&tp)?.size.value()).sum::<Option<i64>>(),
@@ -92,7 +101,41 @@ pub async fn grow(request: &PageRequest) -> Result<Response> {
     let client = request.console.dedicated_client().await?;
     check_changeable(request, &client.refresh_topic(&name, false).await?)?;
     client.admin().create_partitions(&name, count, &[], false).await?;
-    render::done(format!("Topic {name} now has {count} partitions"), format!("/topics/{name}"))
+    render::done(format!("Topic {name} now has {count} partitions"), format!("/topics/{name}/partitions"))
+}
+
+/// Deletes the records that the confirmation counted. Those that arrive later are kept.
+pub async fn purge(request: &PageRequest) -> Result<Response> {
+    let (name, partition) = (request.topic()?, request.number::<i32>("partition")?);
+    if request.has("preview") {
+        return render::preview(request.command("topic trim").arg(&name).flag("-o", "end").flag("-p", request.text("partition").trim()));
+    }
+    let client = request.console.dedicated_client().await?;
+    check_changeable(request, &client.refresh_topic(&name, false).await?)?;
+    let admin = client.admin();
+    // The broker also rejects this, but without a reason.
+    if policy_of(&admin.try_configs_of(ConfigResource::topic(name.as_str()), false).await.unwrap_or_default()) == "compact" {
+        return Err(PageError::invalid(format!("cannot purge compacted topic '{name}': first set its cleanup.policy to compact,delete")));
+    }
+    let tps = offsets::list_partitions(&client, name.as_str(), partition.map(|partition| BTreeSet::from([partition])).as_ref()).await?;
+    if !request.has("confirmed") {
+        let watermarks = Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?.require_all()?;
+        let total: i64 = tps.iter().filter_map(|tp| watermarks.of(tp)).map(|(start, end)| (end - start).get()).sum();
+        if total == 0 {
+            return render::message("There are no records to delete".to_owned());
+        }
+        let (records, partitions) = (count_of(total.unsigned_abs(), "record"), count_of(tps.len() as u64, "partition"));
+        let ends = watermarks.end_offsets().map(|(tp, end)| (tp.partition.get(), end.get())).collect();
+        return render::confirm(format!("Permanently delete {records} from {partitions} of {name}?"), &format_cursor(&ends));
+    }
+    let ends = parse_cursor(request.text("confirmed"))?;
+    let targets = Vec::from_iter(tps.iter().filter_map(|tp| Some((tp.clone(), Some(Offset::new(*ends.get(&tp.partition.get())?)?)))));
+    let results = admin.delete_records(&targets).await?;
+    let errors = Vec::from_iter(results.iter().filter_map(|(_, result)| result.as_ref().err()));
+    if let Some(error) = errors.first() {
+        return Err(PageError::conflict(format!("{} of {} partitions were not purged: {error}", errors.len(), results.len())));
+    }
+    render::done(format!("Purged {} of {name}", count_of(results.len() as u64, "partition")), format!("/topics/{name}"))
 }
 
 pub async fn delete(request: &PageRequest) -> Result<Response> {

@@ -1,8 +1,9 @@
-//! Decodes records that have a schema id, and those of internal topics.
+//! Decodes keys and values in the selected formats, and the records of internal topics.
 
+use super::formats::Formats;
 use crate::client::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::console::Console;
-use crate::registry::serdes::{Decoded, Decoding, Deserializer, RecordPart, SerdeError};
+use crate::registry::serdes::{Decoded, Deserializer, RecordPart, SerdeError};
 use crate::toolkit::format::internal::DecodedRecord;
 use crate::toolkit::format::jsonl::Embed;
 use crate::toolkit::format::record::{HeaderView, RecordView};
@@ -10,7 +11,7 @@ use crate::toolkit::format::record::{HeaderView, RecordView};
 pub struct Decoder {
     is_internal: bool,
     internal: Option<DecodedRecord>,
-    /// For the key and the value. Empty if nothing is decoded by schema.
+    /// For the key and the value.
     deserializers: Vec<(RecordPart, Deserializer, Vec<u8>)>,
     /// How the last record's key and value were decoded.
     pub decoded: [Option<Decoded>; 2],
@@ -19,12 +20,12 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    pub fn new(console: &Console, topic: &str, raw: bool) -> Decoder {
-        let deserializers = console.config.registry.iter().filter(|_| !raw).flat_map(|registry| {
-            [RecordPart::Key, RecordPart::Value]
-                .map(|part| (part, Deserializer::new(part, Decoding::Auto, Some(registry.clone())), Vec::new()))
-        });
-        let is_internal = !raw && [GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic);
+    pub fn new(console: &Console, topic: &str, formats: Formats) -> Decoder {
+        let deserializers = [RecordPart::Key, RecordPart::Value]
+            .into_iter()
+            .zip(formats.decodings())
+            .map(|(part, decoding)| (part, Deserializer::new(part, decoding, console.config.registry.clone()), Vec::new()));
+        let is_internal = formats == Formats::AUTO && [GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic);
         Decoder { is_internal, internal: None, deserializers: deserializers.collect(), decoded: [None; 2], error: None }
     }
 

@@ -1,11 +1,11 @@
 //! Reads offset ranges on a blocking thread, within a deadline and only while the browser waits for the result.
 
 pub mod decode;
+pub mod formats;
 pub mod jq;
 pub mod merge;
 pub mod query;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -22,12 +22,15 @@ use super::error::{PageError, Result, Warnings};
 use crate::client::{Client, ClientError, Consumer, Fetched, TimestampType};
 use crate::toolkit::format::filter::RecordFilter;
 use crate::toolkit::format::jsonl::{self, Embed};
+use crate::toolkit::format::offset_expr::OffsetExpr;
 use crate::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
+use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::range_reader::{RangeEvent, RangeReader, Ranges};
 use crate::toolkit::time_range::TimeFilter;
-use crate::types::{Offset, TopicPartition};
+use crate::types::{Offset, TopicName, TopicPartition};
 use decode::{Decoder, OwnedRecord};
 use jq::{JqOutcome, JqWorker};
+use merge::Timestamps;
 use query::{RecordQuery, Search};
 
 /// The limit on concurrent searches, live tails and exports.
@@ -36,6 +39,8 @@ const SLOT_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this time the response starts without a first chunk.
 const FIRST_CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 const JQ_BATCH_BYTES: usize = 64 << 10;
+/// The last offsets of a partition may be transaction markers or tombstones.
+const RECENT_OFFSETS: u64 = 10;
 
 /// Receives each match, with the results of the jq expression (one per line) if they differ from the record.
 pub type Sink<'a> = dyn FnMut(&RecordView<'_>, Embed, Option<&str>) -> Result<()> + 'a;
@@ -110,7 +115,7 @@ impl<'a> Scanner<'a> {
         };
         let client = output.wait(console.dedicated_client())??;
         let consumer = Consumer::new(&client);
-        let decoder = Decoder::new(console, query.topic.as_str(), query.raw);
+        let decoder = Decoder::new(console, query.topic.as_str(), query.formats);
         Ok(Scanner {
             client,
             is_strict: false,
@@ -129,7 +134,9 @@ impl<'a> Scanner<'a> {
     fn check_strict(&self) -> Result<()> {
         let message = match (&self.jq_error, &self.decoder.error) {
             (Some(error), _) if self.is_strict => format!("the jq expression failed at {error}\nto skip such records, use try (EXPR)"),
-            (_, Some(error)) if self.is_strict => format!("cannot decode a record: {error}\nto export the stored bytes, check Raw"),
+            (_, Some(error)) if self.is_strict => {
+                format!("cannot decode a record: {error}\nto export the stored bytes, select the Raw format")
+            }
             _ => return Ok(()),
         };
         Err(PageError::invalid(message))
@@ -140,25 +147,38 @@ impl<'a> Scanner<'a> {
         jq.chain(self.decoder.error.iter().map(|error| format!("Records that cannot be decoded are shown as stored: {error}")))
     }
 
-    /// Passes the matches in `ranges` to `sink`, in offset order within each partition. Returns each range's first timestamp.
-    pub fn read(&mut self, ranges: Ranges, sink: &mut Sink<'_>) -> Result<BTreeMap<i32, i64>> {
+    /// Passes the matches in `ranges` to `sink`, in offset order within each partition. Returns each range's outer timestamps.
+    pub fn read(&mut self, ranges: Ranges, sink: &mut Sink<'_>) -> Result<Timestamps> {
         let mut reader = self.output.wait(Box::pin(RangeReader::start(&mut self.consumer, ranges)))??;
-        let mut first_timestamps = BTreeMap::new();
+        let mut timestamps = Timestamps::new();
         while !reader.is_done() {
             self.check_strict()?;
             let Some((fetched, end)) = self.output.wait(Box::pin(next_records(&mut reader, &mut self.consumer)))?? else { continue };
-            let mut first = None;
-            for_each_view(&fetched, end, |view| {
-                first.get_or_insert(view.timestamp);
+            let mut outer = None;
+            for_each_view(&fetched, end, &mut |view| {
+                outer.get_or_insert((view.timestamp, view.timestamp)).1 = view.timestamp;
                 self.examine(view, sink)
             })?;
-            if let Some(first) = first {
-                first_timestamps.entry(fetched.tp().partition.get()).or_insert(first);
+            if let Some((first, last)) = outer {
+                timestamps.entry(fetched.tp().partition.get()).or_insert((first, last)).1 = last;
             }
         }
         self.run_jq(sink)?;
         self.check_strict()?;
-        Ok(first_timestamps)
+        Ok(timestamps)
+    }
+
+    /// Returns whether one record matches. A jq expression must have a result that is neither `false` nor `null`.
+    pub fn selects(&mut self, stored: &RecordView<'_>) -> Result<bool> {
+        self.output.wait(async {})?;
+        let mut is_selected = false;
+        let sink: &mut Sink<'_> = &mut |_, _, results| {
+            is_selected = results.is_none_or(|lines| lines.lines().any(|line| !matches!(line, "false" | "null")));
+            Ok(())
+        };
+        self.examine(stored, sink)?;
+        self.run_jq(sink)?;
+        Ok(is_selected)
     }
 
     fn examine(&mut self, stored: &RecordView<'_>, sink: &mut Sink<'_>) -> Result<()> {
@@ -214,12 +234,35 @@ pub async fn read_one(console: &Console, tp: &TopicPartition, offset: Offset) ->
     let mut found = None;
     while !reader.is_done() {
         let Some((fetched, _)) = next_records(&mut reader, &mut consumer).await? else { continue };
-        for_each_view(&fetched, end, |view| {
+        for_each_view(&fetched, end, &mut |view| {
             found = (view.offset == offset.get()).then(|| OwnedRecord::of(view));
             Ok(())
         })?;
     }
     found.ok_or_else(missing)
+}
+
+/// Reads a recent record with a value from the topic's largest available partition.
+pub async fn read_recent(console: &Console, topic: &TopicName) -> Result<Option<OwnedRecord>> {
+    let client = console.dedicated_client().await?;
+    let topic = client.refresh_topic(topic, false).await?;
+    let tps = Vec::from_iter(topic.partitions.iter().filter(|partition| !partition.is_leaderless()).map(|partition| topic.tp(partition)));
+    let watermarks = Watermarks::fetch(&client.admin(), &tps, client.config().consumer.isolation).await?;
+    let largest = tps.iter().filter_map(|tp| Some((tp.clone(), watermarks.of(tp)?))).max_by_key(|(_, (start, end))| (*end - *start).get());
+    let Some((tp, (start, end))) = largest else { return Ok(None) };
+    let start = offsets::resolve_within(OffsetExpr::BeforeEnd(RECENT_OFFSETS), start, end).unwrap_or(start);
+    let (mut consumer, mut found) = (Consumer::new(&client), None);
+    let mut reader = RangeReader::start(&mut consumer, Ranges::from([(tp, start..end)])).await?;
+    while !reader.is_done() {
+        let Some((fetched, _)) = next_records(&mut reader, &mut consumer).await? else { continue };
+        for_each_view(&fetched, end, &mut |view| {
+            if view.value.is_some() {
+                found = Some(OwnedRecord::of(view));
+            }
+            Ok(())
+        })?;
+    }
+    Ok(found)
 }
 
 /// Returns the next records and the end of their range. Fails if the offsets no longer refer to the records that were requested.
@@ -237,7 +280,7 @@ async fn next_records(reader: &mut RangeReader, consumer: &mut Consumer) -> Resu
     }
 }
 
-fn for_each_view(fetched: &Fetched, end: Offset, mut visit: impl FnMut(&RecordView<'_>) -> Result<()>) -> Result<()> {
+fn for_each_view(fetched: &Fetched, end: Offset, visit: &mut dyn FnMut(&RecordView<'_>) -> Result<()>) -> Result<()> {
     let flow = fetched.for_each(|record| {
         if record.offset >= end {
             return ControlFlow::Break(Ok(()));

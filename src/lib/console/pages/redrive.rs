@@ -1,0 +1,121 @@
+//! Sends dead letters back to their topics, after a preview.
+//!
+//! Both steps read the whole range, which can take longer than a handler may. They therefore run as scans that send one chunk.
+
+use std::time::Duration;
+
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
+
+use super::topics;
+use crate::client::{Client, ClientError, Partitioner};
+use crate::console::error::{PageError, Result, Warnings};
+use crate::console::render;
+use crate::console::request::PageRequest;
+use crate::console::scan::query::RecordQuery;
+use crate::console::scan::{self, Output, Scanner};
+use crate::toolkit::copy::CLIENT_PROPERTIES;
+use crate::toolkit::format::record::RecordView;
+use crate::toolkit::format::text::count_of;
+use crate::toolkit::format::time::now_ms;
+use crate::toolkit::redrive::{Redrive, RedriveParams};
+use crate::toolkit::{Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::types::{Offset, TopicName};
+
+/// Limits the selection of records. Sending them has no limit, and continues if the tab closes.
+const PLAN_TIME_MAX: Duration = Duration::from_secs(600);
+const FORM_PARAMS: &[&str] = &["in", "q", "from", "to", "target", "again"];
+
+pub async fn preview(request: &PageRequest) -> Result<Response> {
+    topics::find(request).await?;
+    let command = request.registry_command("topic redrive").arg(request.topic()?).flag("--to", request.text("target").trim());
+    let command = match RecordQuery::parse(request) {
+        Ok(query) => query.add_redrive_flags(request, command),
+        Err(_) => command,
+    };
+    let mut context = json!({ "command": command.switch("--again", request.has("again")), "selection": request.query(FORM_PARAMS) });
+    if !request.has("preview") {
+        return render::page(request, "redrive", context);
+    }
+    let request = request.with("now", now_ms().to_string());
+    let console = request.console.clone();
+    let stream = move |output: &Output| {
+        let warnings = Warnings::default();
+        match with_plan(&request, output, &warnings, &|plan, _| Ok(describe(plan))) {
+            Ok(plan) => context["plan"] = plan,
+            Err(error) => context["error"] = json!(error.message),
+        }
+        context["warnings"] = json!(warnings.take());
+        output.send(render::html(&request, "redrive", context)?.into_bytes())
+    };
+    Ok(([(header::CONTENT_TYPE, "text/html; charset=utf-8")], scan::spawn(&console, PLAN_TIME_MAX, stream).await?).into_response())
+}
+
+fn describe(plan: &Redrive) -> Value {
+    json!({
+        "counts": Vec::from_iter(plan.counts.iter().map(|count| json!([count.target.as_str(), count.error, count.records]))),
+        "records": plan.records(),
+        "already_sent": plan.already_sent,
+        "ends": Vec::from_iter(plan.ends.iter().map(|end| end.get())),
+    })
+}
+
+/// Sends the records that the preview counted.
+pub async fn send(request: &PageRequest) -> Result<Response> {
+    let (topic, previewed, owned) = (request.topic()?, request.required_number::<u64>("records")?, request.clone());
+    let stream = move |output: &Output| {
+        let warnings = Warnings::default();
+        let sent = with_plan(&owned, output, &warnings, &|plan, endpoint| {
+            if plan.records() != previewed {
+                return Err(PageError::conflict("the selection has changed since the preview, so nothing was sent: preview it again"));
+            }
+            // The preview has shown the warnings of the plan.
+            warnings.take();
+            let outcome = plan.send(endpoint, None, &mut |_| {}, &warnings).map_err(|error| {
+                PageError::conflict(format!("{error}\nSome records may have been sent. Preview again to see what is left."))
+            })?;
+            let lines = [vec![format!("Sent {} from {topic}", count_of(outcome.sent, "record"))], warnings.take()].concat();
+            Ok(json!({ "message": lines.join("\n"), "location": format!("/topics/{topic}") }))
+        });
+        output.send(sent.unwrap_or_else(|error| error.json()).to_string().into_bytes())
+    };
+    Ok(([(header::CONTENT_TYPE, "application/json")], scan::spawn(&request.console, PLAN_TIME_MAX, stream).await?).into_response())
+}
+
+type PlanUser<'a> = dyn Fn(&Redrive, Endpoint<'_>) -> Result<Value> + 'a;
+
+/// Selects the records with the search of the record list, and passes the plan to `use_plan`.
+fn with_plan(request: &PageRequest, output: &Output, warnings: &Warnings, use_plan: &PlanUser<'_>) -> Result<Value> {
+    let query = RecordQuery::parse(request)?;
+    let target = Some(request.text("target").trim()).filter(|target| !target.is_empty());
+    let ends = request.all("end").map(|end| end.parse().ok().and_then(Offset::new)).collect::<Option<Vec<_>>>();
+    let params = RedriveParams {
+        topic: query.topic.clone(),
+        to: target.map(TopicName::new).transpose().map_err(PageError::invalid)?,
+        range: query.range(),
+        ends: Some(ends.ok_or_else(|| PageError::invalid("the plan is malformed: preview it again"))?).filter(|ends| !ends.is_empty()),
+        again: request.has("again"),
+    };
+    let mut config = request.console.operation_config();
+    for (key, value) in CLIENT_PROPERTIES {
+        config.set(key, value).map_err(ClientError::from)?;
+    }
+    // The records of a key must stay in one partition.
+    if matches!(config.producer.partitioner, Partitioner::Random | Partitioner::Sticky) {
+        config.producer.partitioner = Partitioner::Murmur2;
+    }
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(PageError::internal)?;
+    let client = runtime.block_on(Client::connect(config))?;
+    let endpoint = Endpoint { client: &client, runtime: &runtime };
+
+    let mut scanner = Scanner::new(&request.console, &query, output)?;
+    let mut selects = |view: &RecordView<'_>| {
+        scanner.selects(view).map_err(|error| ToolError { kind: ToolErrorKind::Cancelled, message: error.message, hint: None })
+    };
+    let plan = Redrive::plan(endpoint, params, Some(&mut selects), warnings)?;
+    if request.has("q") {
+        scanner.warnings().for_each(|warning| warnings.warn(&warning));
+    }
+    use_plan(&plan, endpoint)
+}

@@ -1,0 +1,46 @@
+//! The URL under which a reverse proxy serves the console.
+
+use std::fmt;
+use std::str::FromStr;
+
+use axum::http::Uri;
+
+/// A scheme, a host and an optional path prefix.
+#[derive(Clone, Debug)]
+pub struct PublicUrl {
+    /// Spelled as browsers do in the Origin header.
+    pub(super) origin: String,
+    /// Empty, or a path without a trailing slash.
+    pub(super) prefix: String,
+}
+
+impl FromStr for PublicUrl {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<PublicUrl, String> {
+        let invalid = || "expected a URL such as https://ops.example.com/kafka".to_owned();
+        let uri: Uri = text.parse().ok().filter(|_| !text.contains(['@', '?', '#'])).ok_or_else(invalid)?;
+        let (scheme, default_port) = match uri.scheme_str() {
+            Some("http") => ("http", ":80"),
+            Some("https") => ("https", ":443"),
+            _ => return Err(invalid()),
+        };
+        let host = uri.authority().ok_or_else(invalid)?.as_str().to_ascii_lowercase();
+        let prefix = uri.path().trim_end_matches('/');
+        let is_plain = |segment: &str| !segment.trim_matches('.').is_empty() && super::request::encode(segment) == segment;
+        if !prefix.split('/').skip(1).all(is_plain) {
+            return Err("the path may contain only names of letters, digits, '.', '-' and '_'".to_owned());
+        }
+        // A proxy may or may not remove the prefix, so the console's own paths must not start with it.
+        if let Some(first) = prefix.split('/').nth(1).filter(|first| super::pages::is_section(first)) {
+            return Err(format!("the console itself uses the path /{first}: choose another prefix"));
+        }
+        Ok(PublicUrl { origin: format!("{scheme}://{}", host.strip_suffix(default_port).unwrap_or(&host)), prefix: prefix.to_owned() })
+    }
+}
+
+impl fmt::Display for PublicUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.origin, self.prefix)
+    }
+}

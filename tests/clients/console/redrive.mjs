@@ -1,0 +1,58 @@
+// Sending dead letters back to their topics.
+
+import assert from "node:assert/strict";
+import { check, consume, field, follow, klog, open, page, press, produce, runShownCommand, shows, submit } from "./harness.mjs";
+
+/** Returns a record with the headers of Kafka Connect. */
+export function deadLetter(topic, partition, n, error) {
+  const errors = { topic, partition, offset: n, "exception.class.name": error };
+  const headers = Object.entries(errors).map(([name, value]) => ({ name: `__connect.errors.${name}`, value: String(value) }));
+  return { key: `k${n}`, value: `{"n":${n}}`, headers: [{ name: "trace", value: `t${n}` }, ...headers] };
+}
+
+export async function redriveChecks({ origin, prefix }) {
+  await check("a redrive sends what its preview counted, and each record once", async () => {
+    const [topic, dead, other] = ["orders", "orders-dlt", "parked"].map((name) => `${prefix}-${name}`);
+    const letter = (n) => deadLetter(topic, n % 2, n, n < 4 ? "Timeout" : "<b>Invalid</b>");
+    const sent = (to = topic) => consume(to).map(({ partition, key }) => `${partition}:${key}`).sort().join(" ");
+    klog(`topic create ${topic} -p 2`);
+    klog(`topic create ${dead} ${other} -p 1`);
+    produce(dead, [0, 1, 2, 3, 4, 5].map(letter));
+    await open(`${origin}/topics/${dead}`);
+    await follow("Redrive");
+    await submit("Preview");
+    await shows("#plan tbody td", new RegExp(`^${topic} Timeout 4 ${topic} <b>Invalid</b> 2$`));
+
+    await page.selectOption("#search-in", "jq");
+    await field("Expression").fill(".value.n < 2");
+    assert.equal(await page.locator("#plan").count(), 0);
+    await submit("Preview");
+    assert.match(await runShownCommand(`${await page.textContent("#command")} --dry-run`), /\t2\tTimeout/);
+    assert.equal(sent(), "");
+    produce(dead, [letter(0)]);
+    await submit("Send 2 records");
+    await shows("#toasts", /Sent 2 records/);
+    assert.equal(sent(), "0:k0 1:k1");
+    assert.deepEqual(consume(topic).flatMap(({ headers }) => headers.map(({ name }) => name)), ["trace", "trace"]);
+
+    await open(`${origin}/topics/${dead}/redrive?preview=on&to=6`);
+    await shows("#plan", /Skipping 2 records/);
+    klog(`topic redrive ${dead} --grep k:k2 -y`);
+    await press("Send 4 records");
+    await shows("#plan [role=alert]", /changed since the preview/);
+    await submit("Preview");
+    await submit("Send 3 records");
+    assert.equal(sent(), "0:k0 0:k2 0:k4 1:k1 1:k3 1:k5");
+
+    produce(dead, [{ key: "lost", value: "no headers" }]);
+    await follow("Redrive");
+    await submit("Preview");
+    await shows("form [role=alert]", /offset 7: no header names its original topic enter a target topic(?!.*--)/);
+    await field("Target topic").fill(other);
+    await field("From").fill("5");
+    await page.check("[name=again]");
+    await submit("Preview");
+    await submit("Send 3 records");
+    assert.equal(sent(other), "0:k0 0:k5 0:lost");
+  });
+}

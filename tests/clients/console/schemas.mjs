@@ -1,0 +1,119 @@
+// The pages for schemas, and records that have one.
+
+import assert from "node:assert/strict";
+import {
+  check, confirmAndLoad, consume, decline, field, follow, klog, open, page, press, produce, runShownCommand, shows, startConsole, submit,
+} from "./harness.mjs";
+import { listed } from "./records.mjs";
+
+export async function schemaChecks({ origin, prefix }) {
+  const topic = `${prefix}-avro`;
+  const fields = [{ name: "id", type: "long" }, { name: "note", type: "string", default: "<b>" }];
+  for (const count of [1, 2]) {
+    klog(`schema register ${topic}-value - --type avro`, JSON.stringify({ type: "record", name: "Order", fields: fields.slice(0, count) }));
+  }
+
+  await check("schema versions are listed and compared", async () => {
+    await open(`${origin}/schemas`);
+    await follow(`${topic}-value`);
+    await submit("Compare");
+    await shows(".diff .added", /"name": "note".*"<b>"/);
+    await follow("Version 1");
+    assert.deepEqual(JSON.parse(await page.textContent(".diff")), JSON.parse(await runShownCommand()));
+  });
+
+  await check("a schema is checked and registered", async () => {
+    const [subject, money] = [`${prefix}-form-value`, `${prefix}-money`];
+    const record = (...fields) => JSON.stringify({ type: "record", name: "Bill", fields });
+    const versions = () => JSON.parse(klog(`schema list ${subject} --json`)).schemas.length;
+    const total = { name: "total", type: "Money" };
+    klog(`schema register ${money} - --type avro`, '{"type":"fixed","name":"Money","size":8}');
+    await open(`${origin}/schemas`);
+    await follow("Register schema");
+    await field("Subject").fill(subject);
+    await page.fill("[name=schema]", "{");
+    await press("Register");
+    await shows("form [role=alert]", /invalid|EOF/i);
+    await page.fill("[name=schema]", record(total));
+    await page.fill("[name=references]", `Money=${money}`);
+    await submit("Register");
+    await shows("#toasts", /Registered version 1/);
+
+    await follow("New version");
+    assert.equal(await page.inputValue("[name=references]"), `Money=${money}:1`);
+    await page.fill("[name=schema]", record(total, { name: "due", type: "long" }));
+    for (const button of ["Check compatibility", "Register"]) {
+      await press(button);
+      await shows("form [role=alert]", /not compatible.*BACKWARD.*due/);
+    }
+    await page.fill("[name=schema]", record(total, { name: "due", type: "long", default: 0 }));
+    await press("Check compatibility");
+    await shows("form [role=status]", /is compatible/);
+    assert.equal(versions(), 1);
+    await shows("#command", /"default":0/);
+    const command = await page.textContent("#command");
+    await submit("Register");
+    await shows("#toasts", /Registered version 2/);
+    assert.match(await runShownCommand(command), /unchanged/);
+    assert.equal(versions(), 2);
+  });
+
+  await check("the produce form finds a topic's schema, and asks before it sends plain text", async () => {
+    const [named, plain] = [`${prefix}-record-name`, `${prefix}-plain`];
+    klog(`topic create ${named} ${plain} -p 1`);
+    await open(`${origin}/topics/${plain}/produce`);
+    assert.equal(await field("Value encoding").inputValue(), "text");
+
+    // No subject is named after this topic.
+    klog(`produce ${named} --value-schema ${topic}-value:1`, '{"id":1}\n');
+    await open(`${origin}/topics/${named}/produce`);
+    await field("Value").fill('{"id":2}');
+    await submit("Produce record");
+    assert.equal(klog(`consume ${named} -e -s avro`), '{"id":1}\n{"id":2}\n');
+
+    const bare = await startConsole([], { KLOG_SCHEMA_REGISTRY_URL: undefined });
+    await open(`${bare.origin}/topics/${named}/produce`);
+    await shows(".notice.warn", /no schema registry/);
+    assert.match(await decline("Produce record"), /seem to have a schema ID/);
+    await bare.stop();
+
+    await open(`${origin}/topics/${plain}/produce`);
+    await page.fill("[name=topic]", named);
+    await field("Value").fill("plain");
+    assert.match(await decline("Produce record"), /values of .* have a schema/);
+    assert.equal(consume(named).length, 2);
+    await confirmAndLoad("Produce record");
+    assert.equal(consume(named)[2].value, "plain");
+  });
+
+  await check("records with a schema are produced, decoded, searched and resent", async () => {
+    const value = '{"id":9007199254740993,"note":"first"}';
+    klog(`topic create ${topic} -p 1`);
+    await open(`${origin}/topics/${topic}/produce`);
+    await field("Value").fill(value);
+    await submit("Produce record");
+    assert.deepEqual(await listed(".value"), [value]);
+    await page.click("summary");
+    await follow("Edit and resend");
+    await field("Value").fill(value.replace("first", "second"));
+    await submit("Produce record");
+    await open(`${origin}/topics/${topic}/records?q="note":"second"`);
+    assert.deepEqual(await listed(".value"), [value.replace("first", "second")]);
+    assert.match(await runShownCommand(), /9007199254740993/);
+
+    // The id 1 as an overlong varint, which encoding the JSON again would shorten.
+    const schemaId = Buffer.from(consume(topic)[0].value_b64, "base64").subarray(0, 5);
+    const overlong = Buffer.from([...schemaId, 0x82, 0, 0]).toString("base64");
+    produce(topic, [{ value_b64: overlong }]);
+    await open(`${origin}/topics/${topic}/produce?partition=0&offset=2`);
+    assert.equal(await field("Value").inputValue(), '{"id":1,"note":""}');
+    await submit("Produce record");
+    assert.equal(consume(topic)[3].value_b64, overlong);
+
+    produce(topic, [{ value_b64: schemaId.toString("base64") }]);
+    await open(`${origin}/topics/${topic}/records`);
+    await shows("#scan-warnings", /cannot be decoded/);
+    await follow("CSV");
+    await shows("#error", /select the Raw format/);
+  });
+}
