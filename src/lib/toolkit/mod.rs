@@ -4,6 +4,7 @@
 //!
 //! The toolkit does not parse arguments, print or exit. It returns [`ToolError`] and sends diagnostics to a [`Reporter`].
 
+pub mod acls;
 mod cancellation;
 pub mod copy;
 mod endpoint;
@@ -23,6 +24,7 @@ pub mod reset;
 pub mod retention;
 pub mod time_range;
 pub mod topic_config;
+pub mod users;
 
 pub use cancellation::CancellationToken;
 pub use endpoint::Endpoint;
