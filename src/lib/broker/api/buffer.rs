@@ -19,6 +19,10 @@ pub struct ResponseBuffer {
     pub slices: VecDeque<FileSlice>,
     /// How long the connection is muted after these responses.
     pub throttle_ms: u32,
+    /// For a traced request, the first error in its response.
+    pub error_code: Option<i16>,
+    /// For a traced request, whether its response has records.
+    pub has_records: bool,
 }
 
 impl ResponseBuffer {

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crate::broker::drivers::share::ShareConnection;
+use crate::broker::state::interceptor::AttachedTrace;
 use crate::broker::storage::partition::Partition;
+use crate::fault::InjectedErrors;
 
 use super::sequence_gaps::SequenceGaps;
 
@@ -23,6 +25,10 @@ pub struct WriteCoalescer {
     /// The share sessions that end with the connection. They are here because this is the only handler state that lives as long as the
     /// connection.
     pub share_sessions: Option<ShareConnection>,
+    /// The trace that this inter-broker connection polls.
+    pub trace: Option<AttachedTrace>,
+    /// The partitions that request faults fail in the request that is starting.
+    pub injected: InjectedErrors,
     open: Vec<Arc<Partition>>,
 }
 

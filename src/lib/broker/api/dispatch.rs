@@ -1,6 +1,7 @@
 //! The table of supported APIs, and the routing of a request frame to its handler.
 
 mod forward;
+mod intercept;
 mod internal;
 
 use std::sync::Arc;
@@ -21,6 +22,8 @@ use super::coalescer::WriteCoalescer;
 use super::context::Context;
 use super::handlers::*;
 use super::reply::{Close, Reply, Responder, close_connection};
+
+pub use intercept::Interception;
 
 /// Each row is `Api module MIN..=MAX;`. The advertised versions and the routing come from the same row, so they cannot disagree.
 ///
@@ -162,11 +165,25 @@ fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalesce
     let responder = Responder::new(cx, api, &header, request_bytes);
     if cx.inside && internal::serves(api) {
         api.checked_version(version).map_err(|_| Close)?;
-        return internal::begin(cx, responder, body, out);
+        return internal::begin(cx, responder, body, out, coalescer);
     }
+    match Interception::of(cx, responder, &body) {
+        None => serve(cx, responder, body, out, coalescer),
+        Some(interception) => interception.begin(out, coalescer),
+    }
+}
+
+/// Starts a request of a Kafka API, or rejects its version.
+fn serve(
+    cx: &Arc<Context>,
+    responder: Responder,
+    body: Reader,
+    out: &mut ResponseBuffer,
+    coalescer: &mut WriteCoalescer,
+) -> Result<Reply, Close> {
+    let Responder { api, version, correlation_id, .. } = responder;
     let served = versions_of(api).ok_or_else(|| responder.reject(cx, ErrorCode::UnsupportedVersion, CloseReason::UnsupportedApi))?;
-    let is_supported = api.checked_version(version).is_ok() && (served.min_version..=served.max_version).contains(&version);
-    match (is_supported, api) {
+    match (is_supported(api, version), api) {
         // The metadata of an isolated node may be stale. Closing the connection makes the client try another broker.
         (true, Api::Metadata) if cx.node.quorum.is_cut_off() => Err(Close),
         (true, _) if forward::is_forwarded(api) => {
@@ -175,7 +192,8 @@ fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalesce
         (true, _) => call_handler(cx, responder, body, out, coalescer),
         (false, Api::ApiVersions) => {
             let response = k18_api_versions::unknown_version(served);
-            out.put(api, 0, header.correlation_id, &response, &[]);
+            out.put(api, 0, correlation_id, &response, &[]);
+            out.error_code = Some(response.error_code);
             responder.record(cx, || Some(response.error_code));
             Ok(Reply::Done)
         }
@@ -190,6 +208,10 @@ fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalesce
             Err(responder.reject(cx, ErrorCode::UnsupportedVersion, reason))
         }
     }
+}
+
+fn is_supported(api: Api, version: i16) -> bool {
+    api.checked_version(version).is_ok() && versions_of(api).is_some_and(|it| (it.min_version..=it.max_version).contains(&version))
 }
 
 fn versions_of(api: Api) -> Option<&'static ResponseApiKey> {
@@ -223,6 +245,7 @@ mod tests {
         for served in SERVED {
             let (first, last) = Api::try_from(served.api_key).expect("a key of ours").versions();
             assert!(served.max_version <= last);
+            assert!(Api::try_from(served.api_key).ok().and_then(crate::fault::layout_of).is_some());
             assert!((served.api_key as usize) < crate::broker::telemetry::requests::API_KEYS_END);
             // Only Produce advertises a minimum version that it rejects.
             assert!(served.min_version >= first || served.api_key == 0);

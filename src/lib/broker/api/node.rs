@@ -12,6 +12,7 @@ use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::tasks::Tasks;
 use crate::broker::state::fetch_sessions::FetchSessions;
+use crate::broker::state::interceptor::Interceptor;
 use crate::broker::state::listener::{Listener, TokenValidators};
 use crate::broker::state::metadata::Metadata;
 use crate::broker::state::peers::Peers;
@@ -73,6 +74,8 @@ pub struct Node {
     /// The budget of `queued.max.request.bytes`.
     pub(crate) request_memory: RequestMemory,
     pub(crate) sessions: Mutex<FetchSessions>,
+    /// The request faults and traces of a local cluster.
+    pub(crate) interceptor: Arc<Interceptor>,
 }
 
 /// Thread pools for slow request work. Each kind has its own queue, so that it cannot delay the others.

@@ -44,7 +44,7 @@ pub enum Reply {
     /// The records are appended, and only the acknowledgement is outstanding. Later Produce requests may start.
     Pipelined(PendingResponse),
     /// A Produce request needs another thread or a coordinator before it can append. The connection starts no other request, and resumes
-    /// this one even if the client has disconnected.
+    /// this one even if the client has disconnected. Request faults use this too.
     Suspended(BoxFuture<'static, Resume>),
 }
 
@@ -77,7 +77,11 @@ const REQUEST_LOG: &str = "klog::request";
 pub struct Responder {
     pub api: Api,
     pub version: i16,
-    correlation_id: i32,
+    pub correlation_id: i32,
+    /// The throttle time that a request fault injects.
+    pub throttle_ms: u32,
+    /// Whether a trace needs the outcome, which is then left in the [`ResponseBuffer`].
+    pub is_traced: bool,
     request_bytes: usize,
     /// `None` if neither metrics nor the request log need the latency.
     received_at: Option<Instant>,
@@ -93,7 +97,8 @@ impl Responder {
 
     /// Creates the responder for a forwarded request, which the node that received it records.
     pub fn unrecorded(api: Api, header: &RequestHeader, request_bytes: usize) -> Responder {
-        Responder { api, version: header.version, correlation_id: header.correlation_id, request_bytes, received_at: None }
+        let RequestHeader { version, correlation_id, .. } = *header;
+        Responder { api, version, correlation_id, throttle_ms: 0, is_traced: false, request_bytes, received_at: None }
     }
 
     /// Decodes the request body. Trailing bytes are ignored, as in Kafka.
@@ -108,18 +113,22 @@ impl Responder {
         let quota_ms = self.charge(cx, || copied_len + slices.iter().map(|slice| slice.bytes_len).sum::<usize>());
         if let Some(field) = response.throttle_time_ms() {
             // The handler may have set a throttle time already.
-            let ms = quota_ms.max(u32::try_from(*field).unwrap_or(0));
+            let ms = quota_ms.max(self.throttle_ms).max(u32::try_from(*field).unwrap_or(0));
             if ms != 0 {
                 *field = ms.cast_signed();
                 out.throttle(ms);
             }
         }
+        out.has_records = copied_len > 0 || !slices.is_empty();
         self.send_unthrottled(cx, &response, &slices, out)
     }
 
     /// Appends a response that does not count towards any quota.
     pub fn send_unthrottled(self, cx: &Context, response: &impl Wire, slices: &[FileSlice], out: &mut ResponseBuffer) -> Reply {
         out.put(self.api, self.version, self.correlation_id, response, slices);
+        if self.is_traced {
+            out.error_code = response.first_error_code();
+        }
         self.record(cx, || response.first_error_code());
         Reply::Done
     }

@@ -397,6 +397,8 @@ impl Connection {
         if matches!(self.kind, ConnectionKind::Client) && self.cx.node.quorum.pause_detector.may_be_stale(now) {
             self.flush_before_wait().await?;
             self.cx.node.quorum.pause_detector.caught_up(now).await;
+            // The requests that arrived during the pause must see the faults that were added during it.
+            self.cx.node.interceptor.load();
         }
         self.coalescer.has_next = is_produce && self.produce_follows();
         if !self.pending.is_empty() {

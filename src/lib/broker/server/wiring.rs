@@ -18,6 +18,7 @@ use crate::broker::error::StartError;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::tasks::Tasks;
 use crate::broker::state::fetch_sessions::FetchSessions;
+use crate::broker::state::interceptor::Interceptor;
 use crate::broker::state::listener::{Listener, token_validators};
 use crate::broker::state::metadata::{Metadata, random_id};
 use crate::broker::state::peers::{PeerSecurity, Peers};
@@ -104,6 +105,7 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
         pools: request_pools(),
         request_memory: RequestMemory::new(request_bytes_max),
         sessions: Mutex::new(sessions),
+        interceptor: Arc::new(Interceptor::from_environment()),
     };
     Ok((node, parts))
 }

@@ -234,6 +234,15 @@ impl FetchSessions {
         Ok(context)
     }
 
+    /// Returns all partitions of a session, and makes its next request read the idle ones too, because a request fault may fail them.
+    pub(crate) fn activate_all(&mut self, id: i32) -> Vec<(TopicRef, i32)> {
+        let Some(session) = self.sessions.get_mut(&id) else { return Vec::new() };
+        while let Some((position, (partition, _))) = session.idle.pop_first() {
+            session.partitions.insert(position, partition);
+        }
+        session.positions.keys().cloned().collect()
+    }
+
     /// Returns the request's session, unless it has ended or a later request has taken it over.
     fn session_of(&mut self, round: &IncrementalFetch) -> Option<&mut Session> {
         self.sessions.get_mut(&round.id).filter(|session| session.epoch == round.epoch)

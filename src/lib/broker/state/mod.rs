@@ -2,6 +2,7 @@
 
 pub mod features;
 pub mod fetch_sessions;
+pub mod interceptor;
 pub mod listener;
 pub mod metadata;
 pub mod oauth;

@@ -1,4 +1,4 @@
-//! The parts of `cluster.yaml` beyond nodes and topics: options, users, ACLs, schemas and seed files.
+//! The parts of `cluster.yaml` beyond nodes and topics: options, users, ACLs, schemas, seed files and request faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,6 +12,7 @@ use crate::cluster::security::credentials::USER;
 use crate::cluster::store::home::io_error_at;
 use crate::cluster::{ClusterError, DescribedNode, Description, OptionChange, PortChoice, Service, Topic};
 use crate::config;
+use crate::fault::FaultSpec;
 use crate::types::TopicName;
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
@@ -27,6 +28,7 @@ pub struct Environment {
     pub(in crate::cluster) acls: Vec<AclEntry>,
     pub(in crate::cluster) schemas: Vec<SchemaEntry>,
     pub(in crate::cluster) seeds: Vec<Seed>,
+    pub(in crate::cluster) faults: Vec<FaultSpec>,
 }
 
 #[derive(Default, Deserialize)]
@@ -49,6 +51,7 @@ struct ClusterFile {
     acls: Option<Vec<AclEntry>>,
     schemas: Option<Vec<SchemaEntry>>,
     seeds: Option<Vec<Seed>>,
+    faults: Option<Vec<FaultSpec>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -144,6 +147,7 @@ impl Environment {
             acls: file.acls.unwrap_or_default(),
             schemas: file.schemas.unwrap_or_default(),
             seeds: file.seeds.unwrap_or_default(),
+            faults: file.faults.unwrap_or_default(),
         };
         environment.validate()?;
         let ClusterFile { name, nodes, port, data, mut settings, mut topics, .. } = file;
@@ -170,6 +174,9 @@ impl Environment {
         }
         if let Some(index) = self.acls.iter().position(|acl| names(&acl.allow).is_empty() == names(&acl.deny).is_empty()) {
             return Err(format!("acls[{index}]: list the operations in either 'allow' or 'deny'"));
+        }
+        for (index, fault) in self.faults.iter().enumerate() {
+            fault.parse().map_err(|reason| format!("faults[{index}]: {reason}"))?;
         }
         for file in self.schemas.iter().map(|schema| &schema.file).chain(self.seeds.iter().map(|seed| &seed.file)) {
             let path = self.directory().join(file);

@@ -4,7 +4,7 @@ use crate::cluster::store::home::LockScope;
 use crate::cluster::{Cluster, ClusterError, ClusterState, Home};
 use crate::types::BrokerId;
 
-/// Clears the network faults of `ids`, or all of them if `ids` is empty, and returns the new state.
+/// Clears the network faults of `ids`, or all network and request faults if `ids` is empty, and returns the new state.
 ///
 /// Unlike [`Cluster::open`], this does not wait for a restart or decommission in another process to finish.
 pub async fn heal(home: &Home, ids: &[BrokerId]) -> Result<ClusterState, ClusterError> {

@@ -45,8 +45,18 @@ impl Cluster {
         Ok(())
     }
 
-    /// Removes the network faults of these nodes, or all faults if `ids` is empty. Takes effect at [`Cluster::tell_faults`].
+    /// Removes the network faults of these nodes, or of all nodes if `ids` is empty. Takes effect at [`Cluster::tell_faults`].
+    ///
+    /// If `ids` is empty, the request faults of `klog cluster fault` also end, at once.
     pub fn heal(&mut self, ids: &[BrokerId]) -> Result<(), ClusterError> {
+        if ids.is_empty() {
+            self.clear_request_faults()?;
+        }
+        self.heal_network(ids)
+    }
+
+    /// Like [`Cluster::heal`], but keeps the request faults.
+    pub(in crate::cluster) fn heal_network(&mut self, ids: &[BrokerId]) -> Result<(), ClusterError> {
         self.check_nodes_exist(ids.iter())?;
         let is_selected = |id: i32| ids.is_empty() || ids.iter().any(|is_selected| is_selected.get() == id);
         self.state.cuts.retain(|(one, other)| !is_selected(*one) && !is_selected(*other));

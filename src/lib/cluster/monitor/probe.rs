@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::client::peer::{self, HandshakeConfig, PeerConnection, PeerConnectionClass, PeerError, Secret};
 use crate::client::{ClientConfig, ClientError, Connection, Mechanism, Password, SecurityConfig, try_concurrently};
 use crate::cluster::{ClusterState, Home, NodeState, Topic};
+use crate::fault::LAUNCHER_CLIENT_ID;
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::Request;
 use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
@@ -107,7 +108,7 @@ pub fn topic_name(secret: &str) -> String {
 /// Opens a short-lived client connection. `time_limit` applies to connecting and to each request, in case the node is paused.
 pub fn connect<'a>(address: &'a str, security: &SecurityConfig, time_limit: Duration) -> BoxFuture<'a, Result<Connection, ClientError>> {
     let mut config = ClientConfig::new(address);
-    config.client_id = "klog-cluster".to_owned();
+    config.client_id = LAUNCHER_CLIENT_ID.to_owned();
     config.security = security.clone();
     config.connect_timeout = time_limit;
     config.request_timeout = time_limit;

@@ -82,12 +82,12 @@ pub fn delay_command() -> Subcommand {
 }
 
 pub fn heal_command() -> Subcommand {
-    Subcommand::new("heal", "Remove the network faults of isolate, partition and delay", heal)
+    Subcommand::new("heal", "Remove network faults and request faults", heal)
         .details(
-            "Heals all nodes if none is given. 'klog cluster up' also removes the faults if no node is running; 'start' and 'restart' \
-             keep them.",
+            "With node IDs, undoes isolate, partition and delay for those nodes. Without, heals all nodes and removes all request faults. \
+             'klog cluster up' also removes the network faults if no node is running; 'start' and 'restart' keep them.",
         )
-        .examples(&[("klog cluster heal", "Remove all network faults")])
+        .examples(&[("klog cluster heal", "Remove all faults")])
         .scope(Scope::LocalCluster)
 }
 

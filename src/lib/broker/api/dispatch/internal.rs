@@ -1,30 +1,60 @@
 //! klog's own inter-broker APIs. Only a caller that has proved the cluster secret reaches them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::broker::api::buffer::ResponseBuffer;
+use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::reply::{Close, Reply, Responder};
 use crate::broker::drivers::quorum::{DriverCommand, handle_control};
+use crate::fault::FaultSpec;
 use crate::raft::Message;
 use crate::wire::api::Api;
 use crate::wire::api::k30000_raft::RaftRequest;
 use crate::wire::api::k30003_faults::FaultsResponse;
+use crate::wire::api::k30007_load_faults::LoadFaultsResponse;
+use crate::wire::api::k30008_trace::TraceRequest;
 use crate::wire::codec::{Reader, Wire};
 
 use super::forward;
 
 /// Returns whether `api` is one of klog's inter-broker APIs.
 pub fn serves(api: Api) -> bool {
-    matches!(api, Api::Raft | Api::Control | Api::Forward | Api::Faults | Api::ShareState | Api::BrokerReport)
+    matches!(
+        api,
+        Api::Raft | Api::Control | Api::Forward | Api::Faults | Api::ShareState | Api::BrokerReport | Api::LoadFaults | Api::Trace
+    )
 }
 
 /// Starts an inter-broker request.
-pub fn begin(cx: &Arc<Context>, responder: Responder, body: Reader, out: &mut ResponseBuffer) -> Result<Reply, Close> {
+pub fn begin(
+    cx: &Arc<Context>,
+    responder: Responder,
+    body: Reader,
+    out: &mut ResponseBuffer,
+    connection: &mut WriteCoalescer,
+) -> Result<Reply, Close> {
     match responder.api {
         Api::Faults => {
             cx.node.peers.faults().set(&responder.decode(cx, body)?);
+            // The launcher sends this request when it resumes or heals the node.
+            cx.node.interceptor.load();
             Ok(responder.send_unthrottled(cx, &FaultsResponse {}, &[], out))
+        }
+        Api::LoadFaults => {
+            let ids = cx.node.interceptor.load().into_iter().map(u64::cast_signed).collect();
+            Ok(responder.send_unthrottled(cx, &LoadFaultsResponse { ids }, &[], out))
+        }
+        Api::Trace => {
+            let TraceRequest { filter, shows_all, max_wait_ms } = responder.decode(cx, body)?;
+            if connection.trace.is_none() {
+                let filter = serde_json::from_str::<FaultSpec>(&filter).ok().and_then(|spec| spec.filter().ok()).ok_or(Close)?;
+                connection.trace = cx.node.interceptor.attach(filter, shows_all);
+            }
+            let (trace, cx) = (Arc::clone(&connection.trace.as_ref().ok_or(Close)?.trace), cx.clone());
+            let wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
+            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &trace.take(wait).await)) })))
         }
         Api::Raft => receive(cx, responder.decode(cx, body)?).map(|()| Reply::Done),
         Api::Control => {

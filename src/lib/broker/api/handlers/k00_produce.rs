@@ -122,12 +122,13 @@ pub fn begin(
             let (index, none) = (data.index, Bytes::new());
             let (partition_ref, records) = ((name.as_str(), topic_id, index), data.records.bytes().unwrap_or(&none));
             let position = ResultPosition { topic: progress.response.responses.len(), partition: results.len() };
-            let result = match (params, denied) {
+            let injected = coalescer.injected.of_partition(&name, topic_id, index);
+            let result = match (params, injected.or(denied)) {
                 (_, Some(code)) => rejected(code),
                 (None, None) => rejected(ErrorCode::InvalidRequiredAcks),
                 (Some(params), None) => progress.route(position, write(cx, params, partition_ref, topic, records, coalescer), params.acks),
             };
-            if is_retriable(result.error_code) {
+            if is_retriable(result.error_code) || injected.is_some_and(is_retriable_injected) {
                 coalescer.gaps.record_rejected(partition_ref, records);
             }
             results.push(ResponsePartitionResponse { index, ..result });
@@ -374,6 +375,12 @@ fn is_retriable(code: i16) -> bool {
         ErrorCode::from(code),
         NotLeaderOrFollower | NotEnoughReplicas | UnknownTopicOrPartition | UnknownTopicId | KafkaStorageError | ConcurrentTransactions
     )
+}
+
+/// The further errors after which clients retry. The broker itself never returns them for a batch that it has not appended.
+fn is_retriable_injected(code: ErrorCode) -> bool {
+    use ErrorCode::{CorruptMessage, LeaderNotAvailable, NetworkException, NotEnoughReplicasAfterAppend, RequestTimedOut};
+    matches!(code, RequestTimedOut | NotEnoughReplicasAfterAppend | LeaderNotAvailable | NetworkException | CorruptMessage)
 }
 
 /// A partition as the request identifies it: the topic name or id, and the index.

@@ -23,12 +23,13 @@ use crate::broker::storage::partitions::Table;
 use crate::broker::storage::replication::ParkedFetch;
 use crate::broker::storage::watch::{Waiter, Watch};
 use crate::broker::to_wire;
+use crate::fault::InjectedErrors;
 use crate::log::{ReadError, ReadFrom};
 use crate::os::{DESCRIPTORS, FileSlice, SENDFILE_BYTES_MIN, Uncached};
 use crate::partition::{CompactionReport, LeaderCompaction};
 use crate::replica::ReplicaError;
 use crate::types::limits::LOADED_PARTITIONS_MAX;
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TopicId};
 use crate::wire::api::k01_fetch::{
     FetchRequest, FetchResponse, REPAIR_REPLICA_ID, RequestPartition, ResponseAbortedTransaction, ResponseCurrentLeader,
     ResponseDivergingEpoch, ResponseNodeEndpoint, ResponsePartition, ResponseTopic,
@@ -72,6 +73,8 @@ struct Fetch {
     rack: Option<String>,
     /// How many times index or log pages have been loaded from disk for this request.
     loads_count: u32,
+    /// The partitions that request faults fail.
+    injected: InjectedErrors,
 }
 
 /// Identifies the reader. A fetch counts as a follower's progress only if it comes from that authenticated node, because any client can
@@ -122,7 +125,7 @@ struct ThrottleState {
 
 /// The result for one partition.
 enum PartitionResult {
-    /// The topic or partition does not exist, or the client may not read it.
+    /// The topic or partition does not exist, the client may not read it, or a request fault fails it.
     Unknown(ErrorCode),
     /// The read failed.
     Failed(PartitionReadError),
@@ -145,7 +148,7 @@ pub fn begin(
     responder: Responder,
     mut request: FetchRequest,
     out: &mut ResponseBuffer,
-    _: &mut WriteCoalescer,
+    connection: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
     if cx.inside && request.replica_id == REPAIR_REPLICA_ID {
         let cx = Arc::clone(cx);
@@ -193,6 +196,7 @@ pub fn begin(
         is_over_quota: false,
         isolation,
         loads_count: 0,
+        injected: std::mem::take(&mut connection.injected),
         reader,
         rack: (version >= ANY_REPLICA_VERSION && !request.rack_id.is_empty() && cx.node.settings().rack_aware).then_some(request.rack_id),
     };
@@ -259,7 +263,7 @@ fn push_partition(results: &mut Vec<ResponseTopic>, topic: TopicRef, result: Res
         return;
     }
     let (name, topic_id) = match topic {
-        TopicRef::Name(name) => (name.to_string(), crate::types::TopicId::ZERO),
+        TopicRef::Name(name) => (name.to_string(), TopicId::ZERO),
         TopicRef::Id(id) => (String::new(), id),
     };
     results.push(ResponseTopic { topic: name, topic_id, partitions: vec![result] });
@@ -268,6 +272,13 @@ fn push_partition(results: &mut Vec<ResponseTopic>, topic: TopicRef, result: Res
 impl Fetch {
     /// Authorizes and looks up a partition. Returns its error result if this node has no replica or access is denied.
     fn find<'a>(&self, table: &'a Table, topic: &TopicRef, partition: i32) -> Result<&'a Arc<Partition>, PartitionResult> {
+        let injected = match topic {
+            TopicRef::Name(name) => self.injected.of_partition(name, TopicId::ZERO, partition),
+            TopicRef::Id(id) => self.injected.of_partition("", *id, partition),
+        };
+        if let Some(code) = injected {
+            return Err(PartitionResult::Unknown(code));
+        }
         let found = match topic {
             TopicRef::Name(name) => {
                 self.may_read(name).map_err(PartitionResult::Unknown)?;
@@ -315,7 +326,7 @@ impl Fetch {
             let result = match self.find(table, topic, requested.partition) {
                 Err(result) => {
                     // Let a follower retry soon. The topic is probably new, and this node is about to learn of it.
-                    attempt.is_urgent |= matches!(self.reader, Reader::Replica(_));
+                    attempt.is_urgent |= matches!(self.reader, Reader::Replica(_)) || !self.injected.0.is_empty();
                     result
                 }
                 Ok(partition) => {

@@ -13,6 +13,7 @@ use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::storage::partition::{PartitionReadError, Reader};
 use crate::broker::storage::watch::Waiter;
 use crate::broker::to_wire;
+use crate::fault::InjectedErrors;
 use crate::log::{ReadError, ReadFrom};
 use crate::os::{DESCRIPTORS, FileSlice, Uncached};
 use crate::partition::SpanParams;
@@ -38,15 +39,24 @@ pub fn begin(
     _: &mut ResponseBuffer,
     connection: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
+    let injected = std::mem::take(&mut connection.injected);
     let (cx, connection) = (cx.clone(), connection.share_sessions.get_or_insert_with(|| cx.node.share_service.connect()).id);
     let failed =
         |failure: Failure| ShareFetchResponse { error_code: failure.code(), error_message: failure.message(), ..Default::default() }.into();
-    Ok(Reply::Pending(Box::pin(async move { Ok(responder.encode(&cx, handle(&cx, connection, request).await.unwrap_or_else(failed))) })))
+    Ok(Reply::Pending(Box::pin(async move {
+        Ok(responder.encode(&cx, handle(&cx, connection, request, injected).await.unwrap_or_else(failed)))
+    })))
 }
 
-async fn handle(cx: &Context, connection: u64, request: ShareFetchRequest) -> Result<WithRecords<ShareFetchResponse>, Failure> {
-    let session =
+async fn handle(
+    cx: &Context,
+    connection: u64,
+    request: ShareFetchRequest,
+    injected: InjectedErrors,
+) -> Result<WithRecords<ShareFetchResponse>, Failure> {
+    let mut session =
         SessionRequest::begin(cx, request.group_id.as_deref(), request.member_id.as_deref(), session_update(&request, connection)?)?;
+    session.injected = injected;
     let settings = cx.node.settings();
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(settings.fetch_bytes_max);
     let bytes_max = cx.node.quotas.fetch_bytes_max(cx).map_or(bytes_max, |quota| bytes_max.min(quota.max(1)));

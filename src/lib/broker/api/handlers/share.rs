@@ -10,6 +10,7 @@ use crate::broker::api::context::Context;
 use crate::broker::drivers::share::ShareLeader;
 use crate::broker::to_wire;
 use crate::config::share::ShareConfig;
+use crate::fault::InjectedErrors;
 use crate::share::{CLOSE_EPOCH, PartitionId, SessionKey, SessionUpdate, ShareError, validate_acknowledgements, validate_member_id};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use crate::wire::api::k78_share_fetch::{AcknowledgementBatch, CurrentLeader, NodeEndpoint, RequestTopic};
@@ -53,6 +54,8 @@ pub struct SessionRequest<'a> {
     pub config: ShareConfig,
     /// The partitions that this request added to the session.
     pub added: BTreeSet<PartitionId>,
+    /// The partitions that request faults fail.
+    pub injected: InjectedErrors,
     is_final: bool,
 }
 
@@ -66,11 +69,14 @@ impl<'a> SessionRequest<'a> {
         let (config, is_final) = (cx.node.group_service.share_config(group), update.epoch == CLOSE_EPOCH);
         let cluster_partitions = || cx.node.image().topics().map(|topic| topic.partitions.len()).sum();
         let added = cx.node.share_service.sessions().update(&key, update, config.sessions_max as usize, &cluster_partitions)?;
-        Ok(SessionRequest { cx, key, config, added, is_final })
+        Ok(SessionRequest { cx, key, config, added, injected: InjectedErrors::default(), is_final })
     }
 
     /// Returns the share-partition, if the client may read the topic and this node leads the partition.
     pub fn leader(&self, (topic_id, index): PartitionId) -> Result<Arc<ShareLeader>, Failure> {
+        if let Some(code) = self.injected.of_partition("", topic_id, index) {
+            return Err(code.into());
+        }
         let (node, table) = (&self.cx.node, self.cx.node.partitions.table());
         let topic = table.topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
         self.cx.may(AclOperation::Read, AclResource::Topic(topic.name.as_str()))?;

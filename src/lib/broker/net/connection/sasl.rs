@@ -16,7 +16,7 @@ use crate::access::jwt::parse_bearer_message;
 use crate::access::{Login, LoginStep, ScramError};
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
-use crate::broker::api::dispatch;
+use crate::broker::api::dispatch::{self, Interception};
 use crate::broker::api::reply::{Close, Reply, Responder, close_connection};
 use crate::broker::config::listeners::listener_settings;
 use crate::broker::state::request_memory::UNCOUNTED_BYTES;
@@ -147,14 +147,30 @@ impl SaslExchange<'_> {
         let mut body = Reader::of_client(frame.clone());
         let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
         let (api, version) = (Api::try_from(header.key).map_err(|_| Close)?, header.version);
-        let cx = Context { client_id: header.client_id.as_deref().unwrap_or_default().into(), ..Context::clone(&self.cx) };
+        let cx = Arc::new(Context { client_id: header.client_id.as_deref().unwrap_or_default().into(), ..Context::clone(&self.cx) });
         let request_bytes = frame.len();
         let responder = || Responder::new(&cx, api, &header, request_bytes);
+        let mut interception = match api {
+            Api::SaslHandshake | Api::SaslAuthenticate => Interception::of(&cx, Responder::unrecorded(api, &header, request_bytes), &body),
+            _ => None,
+        };
+        if let Some(interception) = &mut interception
+            && Box::pin(interception.fail_authentication(self.outbox.answers())).await?
+        {
+            self.send().await?;
+            return Err(Close);
+        }
+        let complete = |result| interception.map_or((), |interception| interception.complete_with(result));
         let responses = self.outbox.answers();
         match (api, selection) {
             (Api::ApiVersions, selection) => {
                 self.selection = selection;
-                match dispatch::begin(&mut self.cx, frame, responses, &mut WriteCoalescer::default())? {
+                let mut coalescer = WriteCoalescer::default();
+                let mut reply = dispatch::begin(&mut self.cx, frame, responses, &mut coalescer)?;
+                if let Reply::Suspended(work) = reply {
+                    reply = work.await(responses, &mut coalescer)?;
+                }
+                match reply {
                     Reply::Done => (),
                     Reply::Pending(work) | Reply::Pipelined(work) => self.outbox.append(work.await?),
                     Reply::Suspended(_) => return Err(Close),
@@ -170,6 +186,7 @@ impl SaslExchange<'_> {
                 let error = if mechanism.is_some() { ErrorCode::None } else { ErrorCode::UnsupportedSaslMechanism };
                 let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
                 responder().send_unthrottled(&cx, &SaslHandshakeResponse { error_code: error.code(), mechanisms }, &[], responses);
+                complete(error);
                 if mechanism.is_none() {
                     self.log_failure("the SASL mechanism is not in sasl.enabled.mechanisms".to_owned());
                 }
@@ -205,6 +222,7 @@ impl SaslExchange<'_> {
                     }
                 };
                 responder.send_unthrottled(&cx, &response, &[], self.outbox.answers());
+                complete(response.error_code.into());
                 self.send().await?;
                 if failed { Err(Close) } else { Ok(user) }
             }

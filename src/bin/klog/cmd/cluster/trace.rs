@@ -1,0 +1,105 @@
+//! `klog cluster trace`: prints one line for each client request to a local cluster.
+
+use std::io::{self, Write};
+
+use klog::cluster::{FaultSpec, RequestTrace, TraceEvent, TracedRequest};
+use klog::toolkit::format::time::format_time;
+use klog::types::{BrokerId, visible};
+use serde_json::json;
+
+use super::fault::FilterArgs;
+use super::{ClusterArgs, runtime};
+use crate::command::{Scope, Subcommand};
+use crate::context::Context;
+use crate::error::Failure;
+use crate::output::report::{format_nodes, list_of};
+use crate::output::{Output, is_peer_closed, stdout_error};
+use crate::process::signals::Shutdown;
+
+/// A line of text shows at most this many names of each kind.
+const NAMES_MAX: usize = 3;
+
+#[derive(clap::Args)]
+struct TraceArgs {
+    #[command(flatten)]
+    filter: FilterArgs,
+    /// Also show heartbeats and empty fetches
+    #[arg(short, long)]
+    all: bool,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+pub fn command() -> Subcommand {
+    Subcommand::new("trace", "Stream the client requests to a local cluster", run)
+        .details(
+            "Prints the time, node, client id, API and version, topics or group, result and latency of each request when it completes. \
+             The first line on stderr means that all running nodes are traced. Record data and credentials are never shown. A slow \
+             reader loses lines, which are counted on stderr. Runs until it is interrupted or the cluster is removed.",
+        )
+        .examples(&[
+            ("klog cluster trace --client-id billing", "See what one application sends"),
+            ("klog cluster trace --api OffsetCommit --json", "Print each commit as a JSON object"),
+        ])
+        .scope(Scope::LocalCluster)
+}
+
+fn run(args: TraceArgs, ctx: &Context) -> anyhow::Result<()> {
+    let (out, filter) = (ctx.out, FaultSpec::from(args.filter));
+    filter.filter().map_err(Failure::usage)?;
+    let (home, shutdown) = (args.cluster.home(ctx)?, Shutdown::install(out)?);
+    runtime()?.block_on(async {
+        let mut trace = RequestTrace::attach(&home, &filter, args.all).await?;
+        // Programs wait for this line, so -q does not hide it.
+        out.warn(format!("tracing {}", format_nodes(trace.nodes())));
+        while let Some(events) = trace.next(shutdown.is_requested() || is_peer_closed(&io::stdout())).await {
+            events.into_iter().try_for_each(|event| print(event, out)).map_err(stdout_error)?;
+        }
+        Ok(())
+    })
+}
+
+fn print(event: TraceEvent, out: Output) -> io::Result<()> {
+    match event {
+        TraceEvent::Attached(id) => out.info(format!("tracing node {id}")),
+        TraceEvent::Detached(id) => out.info(format!("node {id} has stopped")),
+        TraceEvent::Requests(id, requests, lost_count) => {
+            let line = if out.json { json_line } else { text_line };
+            io::stdout().write_all(requests.iter().map(|request| line(id, request) + "\n").collect::<String>().as_bytes())?;
+            if lost_count > 0 {
+                out.warn(format!("lost {lost_count} lines from node {id}, because the output was read too slowly"));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn json_line(node: BrokerId, request: &TracedRequest) -> String {
+    let TracedRequest { time_ms, client_id, api, version, topics, groups, txn_ids, result, faults, latency_us } = request;
+    let line = json!({
+        "time": format_time(*time_ms), "node": node.get(), "client_id": client_id, "api": api, "version": version, "topics": topics,
+        "groups": groups, "txn_ids": txn_ids, "result": result, "faults": faults, "latency_ms": *latency_us as f64 / 1000.0,
+    });
+    line.to_string()
+}
+
+fn text_line(node: BrokerId, request: &TracedRequest) -> String {
+    let TracedRequest { time_ms, client_id, api, version, topics, groups, txn_ids, result, faults, latency_us } = request;
+    let mut line = format!("{} node={node} client={} {api} v{version}", format_time(*time_ms), word(client_id));
+    for (label, names) in [("group", groups), ("txn", txn_ids), ("topic", topics)].into_iter().filter(|(_, names)| !names.is_empty()) {
+        let mut shown: Vec<String> = names.iter().take(NAMES_MAX).map(|name| word(name)).collect();
+        shown.extend((names.len() > NAMES_MAX).then(|| "…".to_owned()));
+        line += &format!(" {label}={}", shown.join(","));
+    }
+    line += &format!(" {result} {:.1}ms", *latency_us as f64 / 1000.0);
+    if !faults.is_empty() {
+        line += &format!(" fault={}", list_of(faults));
+    }
+    line
+}
+
+/// Escapes a name that a client chose, so that it cannot control the terminal or forge a field.
+fn word(name: &str) -> String {
+    let escaped = visible(name);
+    if name.is_empty() || name.contains([' ', ',', '"']) { format!("\"{}\"", escaped.replace('"', "\\\"")) } else { escaped }
+}

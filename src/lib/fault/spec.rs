@@ -1,0 +1,252 @@
+//! The definition of a request fault, and its validation.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::layouts::{GROUP, LAYOUTS, PARTITION, TOPIC, TXN, layout_of};
+use super::{LAUNCHER_CLIENT_ID, Target};
+use crate::wire::api::Api;
+use crate::wire::error::ErrorCode;
+
+const DURATION_MAX: Duration = Duration::from_secs(3600);
+/// Error codes are looked up by name among the numbers below this.
+const ERROR_CODES_END: i16 = 256;
+/// The APIs whose responses have no throttle time.
+const UNTHROTTLED: [Api; 4] = [Api::SaslHandshake, Api::SaslAuthenticate, Api::WriteTxnMarkers, Api::DescribeQuorum];
+
+/// A fault as a user wrote it. The fields are the flags of `klog cluster fault add`, and the keys of a fault in `cluster.yaml`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[allow(missing_docs)]
+pub struct FaultSpec {
+    pub api: Option<String>,
+    pub topic: Option<String>,
+    pub partition: Option<u32>,
+    pub group: Option<String>,
+    #[serde(alias = "transactional-id")]
+    pub txn_id: Option<String>,
+    pub client_id: Option<String>,
+    pub node: Option<u32>,
+    pub error: Option<String>,
+    pub delay: Option<String>,
+    pub throttle: Option<String>,
+    pub disconnect: bool,
+    pub drop_response: bool,
+    pub times: Option<u64>,
+    pub every: Option<u64>,
+}
+
+/// A valid fault.
+#[derive(Clone, Debug)]
+pub struct RequestFault {
+    pub(crate) filter: Filter,
+    pub(crate) action: Action,
+    /// The limit on hits in the whole cluster.
+    pub(crate) times: Option<u64>,
+    /// The fault fires on each match whose number is a multiple of this.
+    pub(crate) every: u64,
+}
+
+/// The requests that a fault or a trace applies to. Every field that is set must match.
+#[derive(Clone, Debug)]
+pub struct Filter {
+    pub(crate) api: Option<Api>,
+    pub(crate) topic: Option<String>,
+    pub(crate) partition: Option<u32>,
+    pub(crate) group: Option<String>,
+    pub(crate) txn_id: Option<String>,
+    pub(crate) client_id: Option<String>,
+    pub(crate) node: Option<u32>,
+}
+
+/// What a fault does to a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Fails the matching targets without applying them.
+    Error(ErrorCode),
+    /// Waits before the request is handled.
+    Delay(Duration),
+    /// Reports a throttle time, and mutes the connection for that long.
+    Throttle(Duration),
+    /// Closes the connection instead of handling the request.
+    Disconnect,
+    /// Handles the request, and closes the connection instead of responding.
+    DropResponse,
+}
+
+impl FaultSpec {
+    /// Validates the fault. The error is a message for the user.
+    pub fn parse(&self) -> Result<RequestFault, String> {
+        let filter = self.filter()?;
+        let actions = [
+            self.error.as_deref().map(parse_error).transpose()?.map(Action::Error),
+            self.delay.as_deref().map(parse_duration).transpose()?.map(Action::Delay),
+            self.throttle.as_deref().map(parse_duration).transpose()?.map(Action::Throttle),
+            self.disconnect.then_some(Action::Disconnect),
+            self.drop_response.then_some(Action::DropResponse),
+        ];
+        let mut actions = actions.into_iter().flatten();
+        let (Some(action), None) = (actions.next(), actions.next()) else {
+            return Err("a fault needs exactly one action: error, delay, throttle, disconnect or drop-response".to_owned());
+        };
+        if let Some(api) = filter.api.filter(|api| !action.applies_to(*api)) {
+            return Err(format!("{} responses have no throttle time; use a delay instead", api.name()));
+        }
+        if self.times == Some(0) || self.every == Some(0) {
+            return Err("'times' and 'every' must be at least 1".to_owned());
+        }
+        Ok(RequestFault { filter, action, times: self.times, every: self.every.unwrap_or(1) })
+    }
+
+    /// Validates only the fields that select requests. Rejects a filter that no request can match.
+    pub fn filter(&self) -> Result<Filter, String> {
+        let api = self.api.as_deref().map(parse_api).transpose()?;
+        let keys = [
+            (TOPIC, "topic", self.topic.is_some()),
+            (PARTITION, "partition", self.partition.is_some()),
+            (GROUP, "group", self.group.is_some()),
+            (TXN, "transactional id", self.txn_id.is_some()),
+        ];
+        if let Some(layout) = api.and_then(layout_of)
+            && let Some((_, name, _)) = keys.into_iter().find(|(key, _, is_set)| *is_set && layout.keys & key == 0)
+        {
+            return Err(format!("{} requests cannot be matched by {name}; match the client id instead", layout.api.name()));
+        }
+        if self.client_id.as_deref() == Some(LAUNCHER_CLIENT_ID) {
+            return Err(format!("client id '{LAUNCHER_CLIENT_ID}' belongs to the launcher, whose requests never match"));
+        }
+        let FaultSpec { topic, partition, group, txn_id, client_id, node, .. } = self.clone();
+        Ok(Filter { api, topic, partition, group, txn_id, client_id, node })
+    }
+}
+
+impl RequestFault {
+    /// Returns how often the fault has fired after this many matches.
+    pub(crate) fn hits(&self, matches_count: u64) -> u64 {
+        (matches_count / self.every).min(self.times.unwrap_or(u64::MAX))
+    }
+}
+
+impl Action {
+    /// Returns whether the action is possible for requests of `api`.
+    pub fn applies_to(self, api: Api) -> bool {
+        !(matches!(self, Action::Throttle(_)) && UNTHROTTLED.contains(&api))
+    }
+
+    /// Returns the name of the action's flag.
+    pub fn name(self) -> &'static str {
+        match self {
+            Action::Error(_) => "error",
+            Action::Delay(_) => "delay",
+            Action::Throttle(_) => "throttle",
+            Action::Disconnect => "disconnect",
+            Action::DropResponse => "drop-response",
+        }
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Action::Error(code) => write!(f, "error {code}"),
+            Action::Delay(time) | Action::Throttle(time) => write!(f, "{} {time:?}", self.name()),
+            Action::Disconnect | Action::DropResponse => f.write_str(self.name()),
+        }
+    }
+}
+
+impl Filter {
+    /// Checks the fields that need no decoding of the request's body.
+    pub(crate) fn matches_header(&self, node: i32, api: Api, client_id: &str) -> bool {
+        allows_number(self.node, Some(node)) && self.api.is_none_or(|own| own == api) && allows(&self.client_id, Some(client_id))
+    }
+
+    /// Checks the remaining fields.
+    pub(crate) fn matches(&self, target: &Target) -> bool {
+        allows_number(self.partition, target.partition)
+            && allows(&self.topic, target.topic.as_deref())
+            && allows(&self.group, target.group.as_deref())
+            && allows(&self.txn_id, target.txn_id.as_deref())
+    }
+}
+
+impl fmt::Display for Filter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let fields = [
+            ("api", self.api.map(|api| api.name().to_owned())),
+            ("topic", self.topic.clone()),
+            ("partition", self.partition.map(|index| index.to_string())),
+            ("group", self.group.clone()),
+            ("txn-id", self.txn_id.clone()),
+            ("client-id", self.client_id.clone()),
+            ("node", self.node.map(|id| id.to_string())),
+        ];
+        let set: Vec<String> = fields.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))).collect();
+        if set.is_empty() { f.write_str("all requests") } else { f.write_str(&set.join(" ")) }
+    }
+}
+
+fn allows(wanted: &Option<String>, actual: Option<&str>) -> bool {
+    wanted.is_none() || wanted.as_deref() == actual
+}
+
+fn allows_number(wanted: Option<u32>, actual: Option<i32>) -> bool {
+    wanted.is_none() || wanted.map(i64::from) == actual.map(i64::from)
+}
+
+fn parse_api(text: &str) -> Result<Api, String> {
+    let names: Vec<&str> = LAYOUTS.iter().map(|layout| layout.api.name()).collect();
+    find_name("API", text, &names).map(|index| LAYOUTS[index].api)
+}
+
+/// Accepts a name or a number.
+fn parse_error(text: &str) -> Result<ErrorCode, String> {
+    let known = |number: i16| Some(ErrorCode::from(number)).filter(|code| code.code() == number && code.is_error());
+    if let Ok(number) = text.parse() {
+        return known(number).ok_or_else(|| format!("unknown error code {number}; use a name such as NOT_ENOUGH_REPLICAS"));
+    }
+    if text.eq_ignore_ascii_case(ErrorCode::None.name()) {
+        return Err("NONE is not an error; use a name such as NOT_ENOUGH_REPLICAS".to_owned());
+    }
+    let codes: Vec<ErrorCode> = (-1..ERROR_CODES_END).filter_map(known).collect();
+    let names: Vec<&str> = codes.iter().map(|code| code.name()).collect();
+    find_name("error", text, &names).map(|index| codes[index])
+}
+
+fn parse_duration(text: &str) -> Result<Duration, String> {
+    let parsed = text.parse::<jiff::SignedDuration>().ok().and_then(|time| Duration::try_from(time).ok());
+    let valid = parsed.filter(|time| (Duration::from_millis(1)..=DURATION_MAX).contains(time) && !text.contains(','));
+    valid.ok_or_else(|| format!("invalid duration '{text}': expected 1ms to 1h with a unit, such as 500ms or 2s"))
+}
+
+/// Returns the position of a name, ignoring case, `_` and `-`. The error suggests the most similar name.
+fn find_name(kind: &str, text: &str, names: &[&str]) -> Result<usize, String> {
+    let letters = |name: &str| name.replace(['_', '-'], "").to_ascii_lowercase();
+    let wanted = letters(text);
+    if let Some(index) = names.iter().position(|name| letters(name) == wanted) {
+        return Ok(index);
+    }
+    let nearest = names.iter().min_by_key(|name| {
+        let name = letters(name);
+        let distance = edit_distance(wanted.as_bytes(), name.as_bytes());
+        // A typo comes first, and then a name of which the text is a part.
+        (distance > 2, !name.contains(&wanted), distance)
+    });
+    Err(format!("unknown {kind} '{text}'; did you mean {}?", nearest.copied().unwrap_or_default()))
+}
+
+/// The Levenshtein distance.
+fn edit_distance(one: &[u8], other: &[u8]) -> usize {
+    let mut row: Vec<usize> = (0..=other.len()).collect();
+    for a in one {
+        let mut diagonal = row[0];
+        row[0] += 1;
+        for (index, b) in other.iter().enumerate() {
+            let best = (diagonal + usize::from(a != b)).min(row[index] + 1).min(row[index + 1] + 1);
+            diagonal = std::mem::replace(&mut row[index + 1], best);
+        }
+    }
+    row[other.len()]
+}
