@@ -10,6 +10,7 @@ pub mod config;
 #[doc(hidden)]
 pub mod console;
 pub mod controller;
+mod fault;
 pub mod group;
 #[cfg(feature = "registry")]
 mod http;

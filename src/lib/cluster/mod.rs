@@ -72,6 +72,10 @@ pub use error::ClusterError;
 pub use faults::heal::heal;
 pub use faults::network::DELAY_MS_MAX;
 pub use faults::pause::admit_launcher;
+#[doc(hidden)]
+pub use faults::requests::{add_request_fault, remove_request_faults, request_faults};
+#[doc(hidden)]
+pub use faults::trace::{RequestTrace, TraceEvent};
 pub use lifecycle::command::{CommandOutcome, run};
 pub use lifecycle::membership::{DrainProgress, PlannedReassignment};
 pub use lifecycle::services::{Service, ServiceStatus};
@@ -87,7 +91,11 @@ pub use store::state::{ClusterState, DesiredState, NodeState, State};
 pub use system::process::Process;
 pub use system::signals::{ShutdownSignal, ShutdownSignals};
 
+#[doc(hidden)]
+pub use crate::fault::{FaultSpec, store::StoredFault};
 pub use crate::os::unsent_bytes;
+#[doc(hidden)]
+pub use crate::wire::api::k30008_trace::TracedRequest;
 
 use crate::types::BrokerId;
 use lifecycle::start::{self, PreviousState, StartGuard};

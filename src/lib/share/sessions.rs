@@ -84,6 +84,11 @@ impl ShareSessions {
         Ok(added)
     }
 
+    /// Returns a session's partitions without affecting their order.
+    pub fn partitions(&self, key: &SessionKey) -> Vec<PartitionId> {
+        self.sessions.get(key).map(|session| Vec::from_iter(session.partitions.iter().copied())).unwrap_or_default()
+    }
+
     /// Returns a session's partitions. Each call rotates the order by one, so that a busy partition cannot starve the others.
     pub fn fetch_order(&mut self, key: &SessionKey) -> Vec<PartitionId> {
         let Some(session) = self.sessions.get_mut(key) else { return Vec::new() };

@@ -78,7 +78,7 @@ impl Provisioner<'_> {
     /// Seeds the topics that have never had a record. [`SEEDING`] lists those whose seeding began and has not completed.
     async fn seed(&self) -> Result<(), ClusterError> {
         let Cluster { home, state, .. } = self.cluster;
-        let client = Client::connect(state.client_config(&state.brokers())).await?;
+        let client = Client::connect(state.launcher_config(&state.brokers())).await?;
         // The topics may have been created through another node a moment ago.
         client.admin().catch_up().await?;
         let text = home.read_text(SEEDING)?.unwrap_or_default();
@@ -108,7 +108,7 @@ impl Provisioner<'_> {
     async fn klog(&self, context: &str, arguments: Vec<String>) -> Result<(), ClusterError> {
         let mut command = Command::new(self.program);
         end_with_us(command.as_std_mut());
-        command.arg0("klog").args(["-b", &self.cluster.state.brokers()]).args(arguments).current_dir(self.environment.directory());
+        command.arg0("klog").args(self.cluster.state.launcher_flags()).args(arguments).current_dir(self.environment.directory());
         command.env_clear().envs(spawn::client_environment(&self.cluster.home)).stdin(Stdio::null()).kill_on_drop(true);
         let output = command.output().await.map_err(io_error_at(self.program))?;
         match output.status.success() {

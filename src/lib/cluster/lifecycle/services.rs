@@ -200,7 +200,9 @@ impl Cluster {
     /// Stops all services, then all nodes.
     pub async fn down(&mut self) -> Result<Vec<crate::cluster::Stopped>, ClusterError> {
         self.stop_services(&Service::ALL).await;
-        self.stop(&self.state.ids()).await
+        let stopped = self.stop(&self.state.ids()).await?;
+        self.clear_request_faults()?;
+        Ok(stopped)
     }
 
     /// Starts those of `services` that are not running, on their previous ports if possible, and waits until they are ready.
@@ -265,8 +267,9 @@ impl Cluster {
             self.stop_services(&[service]).await;
         }
         let (mut address, out, log_from) = (self.service_address(service), format!("{service}.out"), spawn::log_len(&log));
-        let flags = ["--listen", &address.to_string(), "-b", &self.state.brokers()];
-        let args: Vec<OsString> = ["klog"].iter().chain(service.spec().subcommand).chain(&flags).map(OsString::from).collect();
+        let flags = ["--listen", &address.to_string()];
+        let mut args: Vec<OsString> = ["klog"].iter().chain(service.spec().subcommand).chain(&flags).map(OsString::from).collect();
+        args.extend(self.state.launcher_flags().map(OsString::from));
         self.home.remove_file(&out)?;
         let process = spawn::spawn_service(program, &self.home, &self.state, &args, [&self.home.folder().join(&out), &log]);
         let process = process.map_err(io_error_at(program))?;

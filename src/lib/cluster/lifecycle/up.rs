@@ -144,13 +144,14 @@ impl Plan {
         } else {
             if cluster.state.living().is_empty() {
                 // The faults ended with the processes. If they stayed in the state, a later restart would reapply them.
-                cluster.heal(&[])?;
+                cluster.heal_network(&[])?;
             }
             let readiness = cluster.start_and_verify(&missing, &self.program, &self.topics, &mut undo).await?;
             StartOutcome::Started { ids: missing, readiness }
         };
         Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo)).await?;
         Box::pin(Provisioner { cluster: &cluster, environment, program: &self.program }.run()).await?;
+        Box::pin(cluster.declare_request_faults(environment)).await?;
         undo.disarm();
         if let Some(dir) = cluster.state.data_folder() {
             self.home.note_data(dir)?;

@@ -9,6 +9,7 @@
 //! | `data` | The parent of the data directories if they are elsewhere, for recovery when the state file is lost |
 //! | `secret` | The secret with which nodes authenticate each other (mode 0600) |
 //! | `lock` | The lock file that serializes commands |
+//! | `fault-N`, `fault-id` | A request fault with its count, and the last id of one |
 //! | `node-N.log` | The output of node N |
 //! | `node-N` | The default data directory of node N |
 
@@ -437,6 +438,7 @@ fn is_cluster_file(name: &str) -> bool {
     let node_id = name.strip_prefix("node-").and_then(|name| name.strip_suffix(".log"));
     [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING].contains(&name)
         || Service::owns_file(name)
+        || crate::fault::store::owns_file(name)
         || node_id.is_some_and(|id| id.parse::<i32>().is_ok())
 }
 

@@ -22,11 +22,10 @@ use crate::cluster::definition::options::MECHANISMS;
 use crate::cluster::security::credentials;
 use crate::cluster::{ClusterError, ClusterState, Home, NodeState, VARIABLE};
 use crate::config::{self, Key};
+pub use crate::fault::NODE_OF;
 
 /// The variable that passes the cluster secret to a node.
 const SECRET: &str = "KLOG_CLUSTER_SECRET";
-/// The marker variable of a node. It holds the cluster's directory, so that nodes can be found without the state file.
-pub const NODE_OF: &str = "KLOG_CLUSTER_NODE_OF";
 /// The marker variable of a service.
 pub const SERVICE_OF: &str = "KLOG_CLUSTER_SERVICE_OF";
 /// The variable that identifies the owner of a temporary cluster. Nodes and services exit when that process does.

@@ -80,6 +80,10 @@ pub mod k30003_faults;
 pub mod k30004_share_state;
 #[doc(hidden)]
 pub mod k30006_broker_report;
+#[doc(hidden)]
+pub mod k30007_load_faults;
+#[doc(hidden)]
+pub mod k30008_trace;
 
 /// A request of an API in [`ApiKey`], with its response type.
 pub trait Request: Wire + Default + 'static {
@@ -265,6 +269,8 @@ macro_rules! apis {
     };
     (@compare ShareState $($not_in_kafka:ident)*) => {};
     (@compare BrokerReport $($not_in_kafka:ident)*) => {};
+    (@compare LoadFaults $($not_in_kafka:ident)*) => {};
+    (@compare Trace $($not_in_kafka:ident)*) => {};
     (@compare $name:ident $compared:ident $module:ident $request:ident $response:ident) => {
         $compared.message::<$module::$request, kafka_protocol::messages::$request>(Api::$name, "request");
         $compared.message::<$module::$response, kafka_protocol::messages::$response>(Api::$name, "response");
@@ -347,6 +353,8 @@ apis! {
         92 DeleteShareGroupOffsets k92_delete_share_group_offsets DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse 0..=0;
         30004 ShareState k30004_share_state ShareStateRequest ShareStateResponse 0..=0;
         30006 BrokerReport k30006_broker_report BrokerReportRequest BrokerReportResponse 0..=0;
+        30007 LoadFaults k30007_load_faults LoadFaultsRequest LoadFaultsResponse 0..=0;
+        30008 Trace k30008_trace TraceRequest TraceResponse 0..=0;
     }
 }
 

@@ -6,6 +6,7 @@ mod decommission;
 mod definition;
 mod down;
 mod elect;
+mod fault;
 mod faults;
 mod info;
 mod issuer;
@@ -19,6 +20,7 @@ mod run;
 mod secrets;
 mod services;
 pub mod status;
+mod trace;
 mod unregister;
 mod up;
 
@@ -88,10 +90,12 @@ pub fn command() -> Subcommand {
             faults::partition_command(),
             faults::delay_command(),
             corrupt::command(),
+            fault::command(),
             faults::heal_command(),
             add::command(),
             decommission::command(),
             logs::command(),
+            trace::command(),
             issuer::command(),
             down::command(),
             rm::command(),

@@ -296,7 +296,7 @@ async fn warn_unresponsive(state: &ClusterState, out: Output) {
 
 /// Warns about existing topics that differ from the file, because `up` only creates missing ones.
 async fn warn_topic_differences(state: &ClusterState, description: &[cluster::Topic], out: Output) {
-    let compare = async { apply::differences(&Client::connect(state.client_config(&state.brokers())).await?, description).await };
+    let compare = async { apply::differences(&Client::connect(state.launcher_config(&state.brokers())).await?, description).await };
     // The cluster is up, so a failed comparison is not an error.
     if let Ok(Ok(differences)) = tokio::time::timeout(COMPARE_TIMEOUT, compare).await {
         for difference in differences {
