@@ -6,8 +6,9 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
+use crate::config::share::DEAD_LETTER_TOPIC;
 use crate::config::{Kind, Source};
-use crate::controller::{Command, ConfigChange, ConfigUpdate, Reply, Resource};
+use crate::controller::{Command, ConfigChange, ConfigUpdate, Operation, Reply, Resource};
 use crate::types::BrokerId;
 use crate::wire::error::ErrorCode;
 
@@ -120,9 +121,21 @@ pub async fn alter(cx: &Context, requested: Vec<ResourceChange>, validate_only: 
     let mut results = Vec::new();
     let mut changes = Vec::new();
     let mut sent = Vec::new();
+    let mut older_broker = None;
     for ResourceChange { resource_type, resource_name, change } in requested {
         let allowed = authorize(cx, AclOperation::AlterConfigs, resource_type, &resource_name);
         let checked = allowed.and_then(|()| Ok((resource_to_change(cx, resource_type, &resource_name)?, change?)));
+        if checked.as_ref().is_ok_and(|(_, change)| sets_dead_letter_topic(change)) {
+            if older_broker.is_none() {
+                older_broker = Some(cx.node.share_service.broker_without_dead_letters().await);
+            }
+            // As both coordinator and leader, that broker would archive records without dead letters, and no other could prevent it.
+            if let Some(Some(id)) = older_broker {
+                let message = format!("Broker {id} does not support dead-letter topics. Upgrade it before you set {DEAD_LETTER_TOPIC}.");
+                results.push((resource_type, resource_name, Err((ErrorCode::InvalidConfig, message))));
+                continue;
+            }
+        }
         match checked {
             Ok((resource, change)) => {
                 sent.push((resource.clone(), (resource_type, resource_name)));
@@ -147,4 +160,14 @@ pub async fn alter(cx: &Context, requested: Vec<ResourceChange>, validate_only: 
         })),
     }
     results
+}
+
+fn sets_dead_letter_topic(change: &ConfigUpdate) -> bool {
+    let sets = |name: &str, value: Option<&str>| name == DEAD_LETTER_TOPIC && value.is_some_and(|value| !value.trim().is_empty());
+    match change {
+        ConfigUpdate::Each(operations) => {
+            operations.iter().any(|(name, operation)| matches!(operation, Operation::Set(value) if sets(name, value.as_deref())))
+        }
+        ConfigUpdate::All(pairs) => pairs.iter().any(|(name, value)| sets(name, value.as_deref())),
+    }
 }
