@@ -41,7 +41,7 @@ fn connect(node: &Node) -> RawConnection {
 }
 
 pub struct Producer {
-    id: i64,
+    pub id: i64,
     epoch: i16,
 }
 

@@ -35,6 +35,7 @@ pub use compat::*;
 pub use config::listeners::{ListenerConfig, ListenerError, is_controllers, protocol_of};
 pub use config::{Advertised, ClusterConfig, FirstUser, ServerConfig};
 pub use drivers::groups::GroupCoordinators;
+pub(crate) use drivers::quorum::StoredMetadata;
 pub use drivers::quorum::{Members, QuorumHandle, Role};
 pub use drivers::txn::{InTxn, TxnCoordinators};
 pub use error::{ControlError, MetadataError, PartitionsError, StartError, Unavailable};

@@ -38,6 +38,15 @@ pub(crate) struct LeaderCompaction {
     pub must_compact: bool,
 }
 
+/// The reason for planning a compaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CompactionTrigger {
+    /// The background task, which skips a log that is not dirty enough.
+    Schedule,
+    /// `klog topic compact`, which ignores the dirty ratio.
+    Request,
+}
+
 /// The part of a driver's state that is valid for one leader epoch.
 #[derive(Debug, Default)]
 pub(super) struct CompactionState {
@@ -103,7 +112,13 @@ impl<O: Observer> Driver<O> {
     }
 
     /// Returns a compaction job if one is due.
+    #[cfg(test)]
     pub fn plan_compaction(&mut self, now: WallMs) -> Result<Option<CompactJob>, LogError> {
+        self.plan_compaction_for(CompactionTrigger::Schedule, now)
+    }
+
+    /// Returns a compaction job if `trigger` calls for one.
+    pub fn plan_compaction_for(&mut self, trigger: CompactionTrigger, now: WallMs) -> Result<Option<CompactJob>, LogError> {
         let Some(own) = self.compaction_report() else { return Ok(None) };
         let is_leader = self.replica.is_leader();
         if is_leader && self.replica.follower_ids().next().is_none() {
@@ -111,19 +126,29 @@ impl<O: Observer> Driver<O> {
             self.advance_removal_offset();
         }
         let is_forced = if is_leader { own.cleaned_to < self.compaction_target() } else { self.compaction.must_compact };
+        let limit = self.removal_limit();
         let Some(log) = &mut self.log else { return Ok(None) };
         let is_clock_trusted = self.observer.is_clock_trusted();
         if !is_clock_trusted && log.config().topic.min_compaction_lag_ms > 0 {
             return Ok(None);
         }
-        // A tombstone is removed only after an earlier run has removed its key's values. A follower that fetched one of those values has
-        // therefore reported its fetch offset by now.
-        let limit = log.removal_bounds().removal_offset.min(own.cleaned_to).min(self.replica.lowest_fetch_offset());
         #[cfg(test)]
         let limit = if DriverBug::TombstonesRemovedEarly.is_planted() { log.end() } else { limit };
         let cleanable_end = log.cleanable_end(self.replica.high_watermark());
-        let job = if is_forced { log.forced_compact_job(now, cleanable_end) } else { log.compact_job(now, cleanable_end) }?;
+        let job = match trigger {
+            CompactionTrigger::Request => log.full_compact_job(now, cleanable_end),
+            CompactionTrigger::Schedule if is_forced => log.forced_compact_job(now, cleanable_end),
+            CompactionTrigger::Schedule => log.compact_job(now, cleanable_end),
+        }?;
         Ok(job.map(|job| if is_clock_trusted { job.removing_below(limit) } else { job.without_expiry() }))
+    }
+
+    /// Returns the offset below which compaction may remove expired tombstones and markers.
+    pub fn removal_limit(&self) -> Offset {
+        let Some(log) = &self.log else { return Offset::ZERO };
+        // A tombstone is removed only after an earlier run has removed its key's values. A follower that fetched one of those values has
+        // therefore reported its fetch offset by now.
+        log.removal_bounds().removal_offset.min(CompactionReport::of(log).cleaned_to).min(self.replica.lowest_fetch_offset())
     }
 
     /// Swaps in one compacted segment and returns whether the job may continue.

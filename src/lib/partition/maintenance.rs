@@ -2,7 +2,7 @@
 
 use crate::log::{FlushResult, Housekeeping, Log, LogError, Removal};
 use crate::replica::ReplicaError;
-use crate::types::{Offset, WallMs};
+use crate::types::{LeaderEpoch, Offset, WallMs};
 
 use super::{Driver, Observer};
 
@@ -69,6 +69,28 @@ impl<O: Observer> Driver<O> {
     pub fn next_removal(&mut self, now: WallMs, retention: bool) -> Result<Option<Removal>, LogError> {
         let limit = self.retention_limit();
         self.log.as_mut().map_or(Ok(None), |log| log.retain(now, limit, retention))
+    }
+
+    /// Closes the active segment, unless it is empty.
+    pub fn roll(&mut self, now: WallMs) -> Result<(), LogError> {
+        self.log.as_mut().map_or(Ok(()), |log| log.roll_active(now))
+    }
+
+    /// Like [`Driver::next_removal`] with retention, and tells the followers the new log start offset at once.
+    pub fn expire(&mut self, now: WallMs) -> Result<Option<Removal>, LogError> {
+        let removal = self.next_removal(now, true)?;
+        self.wake_all();
+        Ok(removal)
+    }
+
+    /// See [`Log::checkpoint`]. A failure only makes the next recovery longer.
+    pub fn checkpoint(&mut self) {
+        self.log.iter_mut().for_each(|log| log.checkpoint().unwrap_or_default());
+    }
+
+    /// See [`Log::forget_producers_before`].
+    pub fn forget_producers_before(&mut self, epoch: LeaderEpoch) {
+        self.log.iter_mut().for_each(|log| log.forget_producers_before(epoch));
     }
 
     /// Applies the result of a flush job.

@@ -35,7 +35,7 @@ use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicPartition};
 
 pub(crate) use append::{AppendJobs, AppendParams};
 pub use append::{WriteError, Written};
-pub(crate) use compaction::{CompactionReport, LeaderCompaction};
+pub(crate) use compaction::{CompactionReport, CompactionTrigger, LeaderCompaction};
 pub use follower::{CopyError, FetcherAction, LeaderFetchResult};
 pub use maintenance::DeleteRecordsError;
 pub use metadata::IsrProposal;

@@ -7,6 +7,7 @@ mod compat;
 mod history;
 mod logging;
 mod message;
+pub(crate) mod offline;
 mod quorum;
 mod store;
 #[cfg(test)]

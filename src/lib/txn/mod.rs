@@ -23,6 +23,7 @@ mod end;
 mod init;
 
 pub mod layout;
+pub(crate) mod restore;
 mod timers;
 mod transactions;
 

@@ -48,6 +48,8 @@ pub struct Partition {
     rolled: Arc<Notify>,
     /// See [`Partition::flush_turn`].
     flushing: tokio::sync::Mutex<()>,
+    /// Held during a compaction pass, because passes share a work directory.
+    compacting: Mutex<()>,
     supervisor: Supervisor,
 }
 
@@ -73,6 +75,7 @@ impl Partition {
                 driver: Mutex::new(Driver::new(log, replica, observer)),
                 rolled,
                 flushing: tokio::sync::Mutex::default(),
+                compacting: Mutex::default(),
                 supervisor,
             }
         });

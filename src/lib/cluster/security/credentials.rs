@@ -19,7 +19,7 @@ pub const JWKS: &str = "jwks.json";
 pub const ISSUER_KEY: &str = "issuer-key.pem";
 const CA: &str = "ca.pem";
 const CA_KEY: &str = "ca-key.pem";
-const PASSWORD: &str = "password";
+pub const PASSWORD: &str = "password";
 /// Client properties for Java and for librdkafka.
 const LOCAL_FILES: [&str; 2] = ["java.properties", "librdkafka.properties"];
 const EXPOSED_FILES: [&str; 2] = ["java-exposed.properties", "librdkafka-exposed.properties"];

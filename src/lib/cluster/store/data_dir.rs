@@ -1,12 +1,13 @@
-//! Inspects and removes a node's data directory. It goes by file names and never parses a log.
+//! Inspects, copies and removes a node's data directory. It goes by file names and never parses a log.
 
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::cluster::ClusterError;
+use crate::cluster::store::home::io_error_at;
 use crate::cluster::system::process::Process;
-use crate::os::remove_tree;
+use crate::os::{make_private, remove_tree};
 use crate::types::TopicPartition;
 use crate::types::files::{self, LOCK, META, OPENING};
 
@@ -42,6 +43,44 @@ pub fn is_locked(data: &Path) -> bool {
 /// Whether `process` is still opening the logs in this directory. Recovery after a power loss can take long.
 pub fn is_opening_logs(data: &Path, process: &Process) -> bool {
     fs::read_to_string(data.join(OPENING)).is_ok_and(|pid| pid == process.pid.to_string())
+}
+
+/// Copies the files that a node wrote, for each pair of source and new directory. The nodes must be down or paused.
+pub fn copy_all(pairs: &[(PathBuf, PathBuf)]) -> Result<(), ClusterError> {
+    std::thread::scope(|scope| {
+        let spawn = |(from, to)| std::thread::Builder::new().spawn_scoped(scope, move || copy(from, to)).map_err(io_error_at(to));
+        let copies = pairs.iter().map(|(from, to)| (from.as_path(), to.as_path())).map(spawn).collect::<Result<Vec<_>, _>>()?;
+        copies.into_iter().try_for_each(|copy| copy.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
+}
+
+fn copy(from: &Path, to: &Path) -> Result<(), ClusterError> {
+    make_private(to).map_err(io_error_at(to))?;
+    for entry in fs::read_dir(from).map_err(io_error_at(from))? {
+        let name = entry.map_err(io_error_at(from))?.file_name().to_string_lossy().into_owned();
+        // A deleted partition is copied too, because its name explains a checkpoint entry that has no directory.
+        if (files::OF_NODE.contains(&name.as_str()) && name != OPENING)
+            || (from.join(&name).is_dir() && is_partition(&name, &from.join(&name)))
+        {
+            copy_tree(&from.join(&name), &to.join(&name))?;
+        }
+    }
+    Ok(())
+}
+
+fn copy_tree(from: &Path, to: &Path) -> Result<(), ClusterError> {
+    if !from.is_dir() {
+        let failed = |source| ClusterError::Io { path: format!("cannot copy {} to {}", from.display(), to.display()).into(), source };
+        return fs::copy(from, to).map(drop).map_err(failed);
+    }
+    fs::create_dir(to).map_err(io_error_at(to))?;
+    for entry in fs::read_dir(from).map_err(io_error_at(from))? {
+        let name = entry.map_err(io_error_at(from))?.file_name();
+        if name != files::SPARE {
+            copy_tree(&from.join(&name), &to.join(&name))?;
+        }
+    }
+    Ok(())
 }
 
 /// Removes the files that a node wrote, and the directory if it is then empty. Unrelated files are kept.

@@ -9,6 +9,8 @@
 //! | `data` | The parent of the data directories if they are elsewhere, for recovery when the state file is lost |
 //! | `secret` | The secret with which nodes authenticate each other (mode 0600) |
 //! | `lock` | The lock file that serializes commands |
+//! | `definition.json` | The cluster file and topics that a reset applies again |
+//! | `snapshots` | One directory for each snapshot |
 //! | `fault-N`, `fault-id` | A request fault with its count, and the last id of one |
 //! | `node-N.log` | The output of node N |
 //! | `node-N` | The default data directory of node N |
@@ -23,7 +25,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{recovery, relocation};
+use super::{recovery, relocation, staging};
 use crate::client::with_port;
 use crate::cluster::security::credentials;
 use crate::cluster::system::spawn;
@@ -42,6 +44,7 @@ const LOCK: &str = "lock";
 const OPTIONS: &str = "options.json";
 pub const GRANTS: &str = "grants";
 pub const SEEDING: &str = "seeding";
+pub const DEFINITION: &str = "definition.json";
 const NAME_LEN_MAX: usize = 64;
 /// How long to wait for the lock. Slightly longer than the usual upper bound of a start.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(45);
@@ -112,8 +115,7 @@ impl Home {
     ///
     /// Fails if the name is invalid, or if there is no [`root`] directory.
     pub fn named(name: &str) -> Result<Home, ClusterError> {
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-        if name.is_empty() || name.len() > NAME_LEN_MAX || name.starts_with('.') || !name.chars().all(is_allowed) {
+        if !is_valid_name(name) {
             return Err(ClusterError::Name { name: name.to_owned() });
         }
         Ok(Home { dir: root().ok_or(ClusterError::NoHome)?.join(name) })
@@ -218,7 +220,13 @@ impl Home {
     ///
     /// Returns [`ClusterError::Unknown`] if the directory does not exist, and [`ClusterError::Busy`] after waiting for 45 seconds.
     pub async fn turn(&self) -> Result<ClusterLock, ClusterError> {
-        self.lock(LockScope::Everything).await
+        let lock = self.lock(LockScope::Everything).await?;
+        // A reset or restore may have been interrupted.
+        let saved = self.read().ok().flatten().and_then(|state| state.data_folder().map(Path::to_owned));
+        let parent = saved.unwrap_or_else(|| recovery::data_root(self));
+        staging::swap(&parent)?;
+        staging::clean_up(&parent);
+        Ok(lock)
     }
 
     pub(in crate::cluster) async fn lock(&self, scope: LockScope) -> Result<ClusterLock, ClusterError> {
@@ -392,6 +400,7 @@ impl Home {
 
     /// Removes klog's files other than node data, and the directory if it is then empty. Unrelated files are kept.
     pub fn remove(&self) -> Result<(), ClusterError> {
+        self.remove_snapshots()?;
         let entries = match fs::read_dir(&self.dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             entries => entries.map_err(io_error_at(&self.dir))?,
@@ -415,6 +424,12 @@ impl Home {
     }
 }
 
+/// Whether a cluster or a snapshot may have this name, which is also the name of its directory.
+pub(super) fn is_valid_name(name: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    (1..=NAME_LEN_MAX).contains(&name.len()) && !name.starts_with('.') && name.chars().all(is_allowed)
+}
+
 /// Returns `None` if the directory has been removed or its file system cannot lock directories.
 fn lock_directory(path: &Path) -> Result<Option<File>, TryLockError> {
     let Ok(directory) = File::open(path) else { return Ok(None) };
@@ -436,7 +451,7 @@ pub fn random_secret() -> io::Result<String> {
 fn is_cluster_file(name: &str) -> bool {
     let name = name.strip_suffix(".tmp").unwrap_or(name);
     let node_id = name.strip_prefix("node-").and_then(|name| name.strip_suffix(".log"));
-    [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING].contains(&name)
+    [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING, DEFINITION].contains(&name)
         || Service::owns_file(name)
         || crate::fault::store::owns_file(name)
         || node_id.is_some_and(|id| id.parse::<i32>().is_ok())

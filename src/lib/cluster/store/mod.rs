@@ -4,4 +4,6 @@ pub(super) mod data_dir;
 pub(super) mod home;
 pub(super) mod recovery;
 pub(super) mod relocation;
+pub(super) mod snapshots;
+pub(super) mod staging;
 pub(super) mod state;

@@ -396,7 +396,7 @@ impl Log {
     /// The job excludes the active segment, offsets from `cleanable_end` on, and records younger than `min.compaction.lag.ms`. Preparatory
     /// changes to the directory happen here, because it may belong to a recreated topic by the time the job runs.
     pub fn compact_job(&mut self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
-        self.compact_job_above(self.config.topic.min_cleanable_dirty_ratio, now, cleanable_end)
+        self.compact_job_above(Some(self.config.topic.min_cleanable_dirty_ratio), now, cleanable_end)
     }
 
     /// [`Log::compact_job`] without the dirty ratio. If only the active segment is dirty, it is closed for the next call.
@@ -404,10 +404,15 @@ impl Log {
         if self.cleaned_to.max(self.start) >= self.active_base() && self.active_base() < self.end && !self.is_poisoned() {
             self.roll(now).map_err(io_at(&*self.dir))?;
         }
-        self.compact_job_above(0.0, now, cleanable_end)
+        self.compact_job_above(Some(0.0), now, cleanable_end)
     }
 
-    fn compact_job_above(&mut self, dirty_ratio: f64, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
+    /// [`Log::compact_job`] even if nothing is dirty, because tombstones may have expired.
+    pub(crate) fn full_compact_job(&mut self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
+        self.compact_job_above(None, now, cleanable_end)
+    }
+
+    fn compact_job_above(&mut self, dirty_ratio: Option<f64>, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
         let topic = &self.config.topic;
         if !topic.compact || self.is_poisoned() || self.needs_repair() {
             return Ok(None);
@@ -437,8 +442,8 @@ impl Log {
             sources.push(SourceSegment { base, end, bytes_len, aborted_count, digest: segment.health.digest, reaches_end, created_at });
         }
         let all: u64 = sources.iter().map(|source| source.bytes_len).sum();
-        let enough = dirty as f64 > dirty_ratio * (all as f64);
-        if dirty == 0 || !(enough || is_overdue) {
+        let is_due = dirty_ratio.is_none_or(|ratio| dirty > 0 && (dirty as f64 > ratio * (all as f64) || is_overdue));
+        if sources.is_empty() || !is_due {
             return Ok(None);
         }
         // The whole first segment is compacted, including records below the log start offset.

@@ -204,6 +204,17 @@ impl DataFolder {
         lock.exists() && matches!(LockFile::take(&lock), Ok(None))
     }
 
+    /// Returns whether the files of a directory have everything that its broker wrote, which is not certain after a power loss.
+    pub(crate) fn is_complete(path: &Path) -> bool {
+        last_shutdown(path) != Shutdown::PowerLost
+    }
+
+    /// Makes the next start treat a copy of a complete directory like the original after a process crash. Renaming it does not undo this.
+    pub(crate) fn trust_copy(path: &Path) -> io::Result<()> {
+        fs::write(path.join(LOCK), "")?;
+        fs::write(path.join(BOOT), boot_fingerprint(path).map_err(io::Error::other)?.concat())
+    }
+
     /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path

@@ -3,11 +3,12 @@
 use std::io;
 use std::sync::Arc;
 
+use crate::log::error::io_at;
 use crate::log::integrity::check::Flaw;
 use crate::log::segment::Segment;
 use crate::log::{Log, LogError, Removal, RepairStage};
 use crate::os::{Appender, DESCRIPTORS, WriteBack};
-use crate::types::{Offset, WallMs};
+use crate::types::{LeaderEpoch, Offset, WallMs};
 
 /// After this many appended bytes, housekeeping takes a producer snapshot to shorten the replay after a crash.
 const SNAPSHOT_BYTES: u64 = 64 << 20;
@@ -78,6 +79,25 @@ impl Log {
         }
     }
 
+    /// Forgets the idempotent producers that have not written since `epoch` began. After a restore, their next sequence is far ahead of
+    /// the log's, which only an unknown producer's may be.
+    pub(crate) fn forget_producers_before(&mut self, epoch: LeaderEpoch) {
+        if self.epochs.iter().next().map_or(epoch > LeaderEpoch::ZERO, |(first, _)| first < epoch) {
+            let start = self.epochs.iter().find(|(known, _)| *known >= epoch).map_or(self.end, |(_, start)| start);
+            self.producers.forget_before(start);
+        }
+    }
+
+    /// Closes the active segment, unless it is empty.
+    pub(crate) fn roll_active(&mut self, now: WallMs) -> Result<(), LogError> {
+        let rolled = match self.poison() {
+            Some(why) => Err(io::Error::other(why.to_owned())),
+            None if self.active_base() == self.end => Ok(()),
+            None => self.roll(now),
+        };
+        rolled.map_err(io_at(&*self.dir))
+    }
+
     /// Rolls an idle active segment to meet `max.compaction.lag.ms`.
     ///
     /// The age is measured by the broker's clock. With record timestamps, each record with an old one would trigger a full compaction.
@@ -97,7 +117,12 @@ impl Log {
         }
         // A log that is never idle would otherwise keep a descriptor for each segment. A read reopens the file.
         self.segments.iter_mut().take_while(|segment| segment.base < self.sealed_end).for_each(Segment::release_resources);
-        if self.bytes_since_snapshot < SNAPSHOT_BYTES || self.is_poisoned() {
+        if self.bytes_since_snapshot < SNAPSHOT_BYTES { Ok(()) } else { self.checkpoint() }
+    }
+
+    /// Writes the indexes and a producer snapshot, so that recovery after a process crash reads only what is appended later.
+    pub(crate) fn checkpoint(&mut self) -> io::Result<()> {
+        if self.bytes_since_snapshot == 0 || self.is_poisoned() {
             return Ok(());
         }
         let dir = Arc::clone(&self.dir);

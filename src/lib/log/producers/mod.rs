@@ -290,6 +290,15 @@ impl Producers {
         LimitEvent::Evicted.log();
     }
 
+    /// Drops the idempotent producers whose last batch is below `offset`. Transactional ones stay.
+    pub(in crate::log) fn forget_before(&mut self, offset: Offset) {
+        self.entries.retain(|_, producer| {
+            let is_transactional = producer.txn_first.is_some() || producer.coordinator_epoch >= 0;
+            is_transactional || producer.batches.back().is_none_or(|batch| batch.last >= offset)
+        });
+        self.counted.set(self.entries.len());
+    }
+
     /// Adds a producer from a snapshot.
     pub(in crate::log) fn insert(&mut self, id: i64, producer: Producer) {
         if let Some(first) = producer.txn_first {

@@ -35,7 +35,7 @@ pub async fn handle(cx: &Context, version: i16, request: ConsumerGroupHeartbeatR
     let beat = Box::new(heartbeat(cx, version, request));
     let (error, message) = match submit!(cx, &group, Beat, |ticket| Event::Beat(ticket, beat)) {
         Ok(Ok(reply)) => return response(reply, epoch),
-        Ok(Err(error)) => (to_wire::group(error), error.to_string()),
+        Ok(Err(error)) => (super::heartbeat_error(&cx.node, epoch, to_wire::group(error)), error.to_string()),
         Err(unavailable) => (to_wire::unavailable(unavailable), unavailable.to_string()),
     };
     ConsumerGroupHeartbeatResponse { error_code: error.code(), error_message: Some(message), ..ConsumerGroupHeartbeatResponse::default() }

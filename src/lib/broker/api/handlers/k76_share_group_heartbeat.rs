@@ -9,8 +9,9 @@ use crate::wire::api::k76_share_group_heartbeat::{ShareGroupHeartbeatRequest, Sh
 use super::share::Failure;
 
 pub async fn handle(cx: &Context, _version: i16, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
+    let epoch = request.member_epoch;
     let failed = |failure: Failure| ShareGroupHeartbeatResponse {
-        error_code: failure.code(),
+        error_code: super::heartbeat_error(&cx.node, epoch, failure.0).code(),
         error_message: failure.message(),
         ..Default::default()
     };

@@ -26,6 +26,7 @@ pub mod k26_end_txn;
 pub mod k27_write_txn_markers;
 pub mod k28_txn_offset_commit;
 pub mod k29_describe_acls;
+pub mod k30009_maintain_logs;
 pub mod k30_create_acls;
 pub mod k31_delete_acls;
 pub mod k32_describe_configs;
@@ -81,6 +82,7 @@ use crate::wire::error::ErrorCode;
 
 use super::authorization::AclResource;
 use super::context::Context;
+use super::node::Node;
 
 /// The error message for an authorization failure.
 const NOT_AUTHORIZED: &str = "Authorization failed.";
@@ -154,4 +156,11 @@ fn controller_id(cx: &Context, image: &ClusterImage) -> i32 {
 /// Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions below `from`, which do not know it.
 fn downgrade_fenced(from: i16, version: i16, code: ErrorCode) -> ErrorCode {
     if version < from && code == ErrorCode::ProducerFenced { ErrorCode::InvalidProducerEpoch } else { code }
+}
+
+/// Returns the error for a member's heartbeat that failed with `code`. A reset or restore of a local cluster can remove the whole group.
+/// Clients treat GROUP_ID_NOT_FOUND as fatal, but join again after UNKNOWN_MEMBER_ID.
+fn heartbeat_error(node: &Node, member_epoch: i32, code: ErrorCode) -> ErrorCode {
+    let was_restored = || node.image().annotations().restore_epoch.get() > 0;
+    if code == ErrorCode::GroupIdNotFound && member_epoch > 0 && was_restored() { ErrorCode::UnknownMemberId } else { code }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::broker::drivers::coordinators::CoordinatorLog;
-use crate::group::{EndTransaction, GroupCoordinatorConfig, Groups, Record};
+use crate::group::{EndTransaction, GroupCoordinatorConfig, GroupRecord, Groups, Record};
 use crate::share::ShareGroups;
 use crate::types::WallMs;
 use crate::wire::codec::DecodeError;
@@ -21,21 +21,40 @@ pub(super) fn load_groups(
     config: Arc<GroupCoordinatorConfig>,
 ) -> Option<(Groups, ShareGroups)> {
     let (mut groups, mut share) = (Groups::new(config), ShareGroups::new(log.end()?.get()));
-    log.replay(&service.runtime, |batch, key, value| match replay(&mut groups, batch, key, value)? {
-        None => Ok(ShareRecord::decode(key, value)?.map(|record| share.apply(record))),
-        known => Ok(known),
+    let restore_epoch = service.runtime.metadata.image().annotations().restore_epoch;
+    log.replay(&service.runtime, |batch, key, value| {
+        // The members in a restored snapshot have mostly exited, and a new member would have to wait for their sessions to expire.
+        let is_restored = (0..restore_epoch.get()).contains(&batch.leader_epoch);
+        if replay(&mut groups, batch, key, value, is_restored)?.is_some() {
+            return Ok(Some(()));
+        }
+        Ok(ShareRecord::decode(key, value)?.map(|record| match record {
+            ShareRecord::Member(..) | ShareRecord::Assignment(..) if is_restored => (),
+            record => share.apply(record),
+        }))
     })?;
     Some((groups, share))
 }
 
-fn replay(groups: &mut Groups, batch: &BatchHeader, key: &Bytes, value: Option<&Bytes>) -> Result<Option<()>, DecodeError> {
+fn replay(
+    groups: &mut Groups,
+    batch: &BatchHeader,
+    key: &Bytes,
+    value: Option<&Bytes>,
+    is_restored: bool,
+) -> Result<Option<()>, DecodeError> {
     let producer_id = batch.producer_id;
     if batch.attributes.is_control() {
         let marker = ControlType::from_key(key).filter(|control| !matches!(control, ControlType::Other(_)));
         return Ok(marker.map(|marker| groups.replay_end(EndTransaction { producer_id, commits: marker == ControlType::Commit })));
     }
-    Ok(Record::decode(key, value)?.map(|record| match batch.attributes.is_transactional() {
-        true => groups.replay_in_transaction(producer_id, record),
-        false => groups.replay(record, WallMs(batch.max_timestamp)),
+    Ok(Record::decode(key, value)?.map(|record| match record {
+        record if batch.attributes.is_transactional() => groups.replay_in_transaction(producer_id, record),
+        Record::Consumer(..) | Record::Target(..) | Record::Current(..) if is_restored => (),
+        Record::Group(id, Some(group)) if is_restored => {
+            let empty = GroupRecord { protocol: None, leader: None, members: Vec::new(), ..group };
+            groups.replay(Record::Group(id, Some(empty)), WallMs(batch.max_timestamp));
+        }
+        record => groups.replay(record, WallMs(batch.max_timestamp)),
     }))
 }

@@ -84,6 +84,9 @@ impl Publisher {
         self.quotas.follow(image.access());
         let incomplete = self.partitions.open(&self.metadata.reconcile_target(image, &self.clock), removed)?;
         self.producer_ids.skip_used_ids(&self.partitions.table(), image.producer_id_next());
+        for partition in self.partitions.table().partitions() {
+            partition.forget_producers_before(image.annotations().restore_epoch);
+        }
         Ok(incomplete)
     }
 

@@ -7,6 +7,7 @@
 //! * `lifecycle`: registration, heartbeats and controlled shutdown.
 //! * `membership`, `voters`: automatic and explicit changes of the members.
 //! * `recovery`: what happens after the cluster has lost metadata that this node has.
+//! * `restore`: the metadata of a local cluster after a reset or restore.
 
 mod applied_index;
 mod applier;
@@ -21,6 +22,7 @@ mod pause;
 mod quarantine;
 mod recovery;
 mod report;
+mod restore;
 mod roles;
 mod voters;
 
@@ -34,6 +36,7 @@ pub use roles::{Members, Role};
 pub use voters::VoterError;
 
 pub(crate) use driver::DriverCommand;
+pub(crate) use restore::StoredMetadata;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

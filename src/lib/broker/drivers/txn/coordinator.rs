@@ -16,6 +16,7 @@ use crate::broker::storage::TRANSACTIONS_TOPIC;
 use crate::broker::storage::partition::Written;
 use crate::broker::telemetry::incidents::Incident;
 use crate::txn::layout::{decode, encode};
+use crate::txn::restore::after_restore;
 use crate::txn::{AppendFailure, AppendId, Effect, Event, Record, Reply, Ticket, Transactions, TxnMarkers, TxnRequest};
 use crate::types::{Clock as _, Tick, TransactionalId};
 
@@ -57,7 +58,11 @@ impl CoordinatorService for TxnService {
 
     fn load(&self, log: &CoordinatorLog) -> Option<(Transactions, Vec<TxnMarkers>)> {
         let mut transactions = Transactions::new(Arc::new(txn_config(&self.runtime.metadata.config())));
-        log.replay(&self.runtime, |_, key, value| Ok(decode(key, value)?.map(|record| transactions.replay(record))))?;
+        let restore_epoch = self.runtime.metadata.image().annotations().restore_epoch;
+        log.replay(&self.runtime, |batch, key, value| {
+            let is_restored = (0..restore_epoch.get()).contains(&batch.leader_epoch);
+            Ok(decode(key, value)?.map(|(id, txn)| transactions.replay((id, if is_restored { txn.and_then(after_restore) } else { txn }))))
+        })?;
         let mut effects = Vec::new();
         transactions.replayed(&mut effects);
         let marking = effects.into_iter().map(|effect| match effect {

@@ -1,8 +1,9 @@
 //! Runs a partition's flush, retention and compaction jobs. The lock is held to plan a job and to apply its result, never while it runs.
 
+use crate::broker::runtime::lock::MutexExt as _;
 use crate::log::{FlushJob, Housekeeping, Log, LogError, Removal};
-use crate::partition::AppendJobs;
-use crate::types::WallMs;
+use crate::partition::{AppendJobs, CompactionTrigger};
+use crate::types::{LeaderEpoch, Offset, WallMs};
 
 use super::Partition;
 
@@ -33,6 +34,41 @@ impl Partition {
     /// Returns the next segments to delete after a partial removal.
     pub fn retain(&self, now: WallMs, retention: bool) -> Result<Option<Removal>, LogError> {
         self.lock().next_removal(now, retention)
+    }
+
+    /// Closes the active segment, unless it is empty.
+    pub(crate) fn roll(&self, now: WallMs) -> Result<(), LogError> {
+        self.lock().roll(now)?;
+        self.activate();
+        self.rolled.notify_one();
+        Ok(())
+    }
+
+    /// See [`Log::checkpoint`].
+    pub(crate) fn checkpoint(&self) {
+        self.lock().checkpoint();
+    }
+
+    /// Deletes the segments that are past retention or below the log start offset. Blocks.
+    pub(crate) fn expire(&self, now: WallMs) -> Result<(), LogError> {
+        loop {
+            let Some(removal) = self.lock().expire(now)? else { return Ok(()) };
+            self.activate();
+            removal.run()?;
+            if !removal.is_partial() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns the offset below which compaction may remove expired tombstones and markers.
+    pub(crate) fn removal_limit(&self) -> Offset {
+        self.lock().removal_limit()
+    }
+
+    /// See [`Log::forget_producers_before`].
+    pub(crate) fn forget_producers_before(&self, epoch: LeaderEpoch) {
+        self.lock().forget_producers_before(epoch);
     }
 
     /// Flushes the segments that are closed at the time of the call. Blocks.
@@ -71,7 +107,13 @@ impl Partition {
 
     /// Runs one compaction pass if one is due. Blocks. Returns whether the key map filled up, so that another pass is needed.
     pub fn compact(&self, now: WallMs, keys_bytes_max: usize) -> Result<bool, LogError> {
-        let Some(job) = self.lock().plan_compaction(now)? else { return Ok(false) };
+        self.compact_for(CompactionTrigger::Schedule, now, keys_bytes_max)
+    }
+
+    /// Like [`Partition::compact`], with the reason for the pass.
+    pub(crate) fn compact_for(&self, trigger: CompactionTrigger, now: WallMs, keys_bytes_max: usize) -> Result<bool, LogError> {
+        let _only_pass = self.compacting.locked();
+        let Some(job) = self.lock().plan_compaction_for(trigger, now)? else { return Ok(false) };
         if self.with_log(Log::must_flush_for_compaction) == Some(true) && !self.flush_all(now) {
             return Ok(false);
         }
