@@ -47,7 +47,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("toolkit", &["types", "config", "schema", "client"]),
     ("http", &["client"]),
     ("registry", &["types", "config", "schema", "client", "http"]),
-    ("cluster", &["types", "os", "wire", "config", "fault", "client"]),
+    ("cluster", &["types", "os", "wire", "config", "fault", "log", "client", "broker"]),
     ("console", &["types", "os", "schema", "client", "http", "registry", "toolkit", "cluster"]),
     ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn", "share", "partition"]),
 ];

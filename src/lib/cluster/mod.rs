@@ -77,6 +77,8 @@ pub use faults::requests::{add_request_fault, remove_request_faults, request_fau
 #[doc(hidden)]
 pub use faults::trace::{RequestTrace, TraceEvent};
 pub use lifecycle::command::{CommandOutcome, run};
+#[doc(hidden)]
+pub use lifecycle::log_maintenance::{LogAction, MaintainedReplica, maintain_logs};
 pub use lifecycle::membership::{DrainProgress, PlannedReassignment};
 pub use lifecycle::services::{Service, ServiceStatus};
 pub use lifecycle::temporary::{TemporaryCluster, follow_owner, follow_owner_as_service, temporary_clusters};
@@ -87,6 +89,10 @@ pub use monitor::watch::{Change, Watch};
 pub use security::issuer::TokenIssuer;
 pub use store::data_dir::{cluster_id, has_quorum};
 pub use store::home::{DEFAULT_NAME, Home, VARIABLE, is_absent, named_by_environment, names, root};
+#[doc(hidden)]
+pub use store::snapshots::{Snapshot, check_snapshot_name};
+#[doc(hidden)]
+pub use store::staging::StagedData;
 pub use store::state::{ClusterState, DesiredState, NodeState, State};
 pub use system::process::Process;
 pub use system::signals::{ShutdownSignal, ShutdownSignals};

@@ -1,4 +1,4 @@
-//! Cluster state that klog 0.1.0 and 0.1.1 do not know: deleted topics, replica limits and explicit quorum roles.
+//! Cluster state that klog 0.1.0 and 0.1.1 do not know: deleted topics, replica limits, explicit quorum roles and restores.
 //!
 //! Those versions stop at an unknown record type, and drop unknown fields from their snapshots. This state is therefore stored as configs
 //! of a reserved broker id, which they keep and never show. Clients cannot set these keys, because unknown config keys are rejected.
@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::types::{BrokerId, TopicId, TopicName};
+use crate::types::{BrokerId, LeaderEpoch, TopicId, TopicName};
 
 use super::command::Resource;
 use super::record::Record;
@@ -31,6 +31,10 @@ pub(crate) enum Annotation {
     /// The number of partition replicas that fit in a broker's memory.
     ReplicaLimit(BrokerId, usize),
     QuorumRole(BrokerId, QuorumRole),
+    /// The lowest leader epoch since a local cluster was last reset or restored. Records with lower epochs were written before that.
+    RestoreEpoch(LeaderEpoch),
+    /// The id of a topic that a reset or restore removed. The next topic of that name gets it, because open clients still use it.
+    ReservedTopicId(TopicId, TopicName),
 }
 
 impl Annotation {
@@ -40,13 +44,15 @@ impl Annotation {
             Annotation::ReplicaLimit(broker, limit) => (format!("klog.replica.limit/{broker}"), limit.to_string()),
             Annotation::QuorumRole(broker, QuorumRole::Voter) => (format!("klog.quorum.role/{broker}"), "voter".to_owned()),
             Annotation::QuorumRole(broker, QuorumRole::Observer) => (format!("klog.quorum.role/{broker}"), "observer".to_owned()),
+            Annotation::RestoreEpoch(epoch) => ("klog.restore/epoch".to_owned(), epoch.to_string()),
+            Annotation::ReservedTopicId(id, name) => (format!("klog.reserved/{id}"), name.to_string()),
         };
         let resource = Resource::Broker(BrokerId::new(RESERVED_BROKER_ID).expect("not negative"));
         Record::Setting { resource, name, value: Some(value) }
     }
 
     /// Returns `None` for any other record. An annotation of a later version is kept as an ordinary config.
-    pub(super) fn of_record(record: &Record) -> Option<Annotation> {
+    pub(crate) fn of_record(record: &Record) -> Option<Annotation> {
         let Record::Setting { resource: Resource::Broker(owner), name, value: Some(value) } = record else { return None };
         let (kind, subject) = name.split_once('/').filter(|_| owner.get() == RESERVED_BROKER_ID)?;
         let broker = || subject.parse().ok().and_then(BrokerId::new);
@@ -55,6 +61,8 @@ impl Annotation {
             ("klog.replica.limit", limit) => Some(Annotation::ReplicaLimit(broker()?, limit.parse().ok()?)),
             ("klog.quorum.role", "voter") => Some(Annotation::QuorumRole(broker()?, QuorumRole::Voter)),
             ("klog.quorum.role", "observer") => Some(Annotation::QuorumRole(broker()?, QuorumRole::Observer)),
+            ("klog.restore", epoch) => Some(Annotation::RestoreEpoch(LeaderEpoch::new(epoch.parse().ok()?)?)),
+            ("klog.reserved", name) => Some(Annotation::ReservedTopicId(TopicId::parse(subject)?, TopicName::new(name).ok()?)),
             _ => None,
         }
     }
@@ -68,12 +76,17 @@ pub(crate) struct Annotations {
     /// How many replicas fit on each broker. A broker that runs an older version of klog has no limit.
     pub replica_limits: BTreeMap<BrokerId, usize>,
     pub quorum_roles: BTreeMap<BrokerId, QuorumRole>,
+    pub restore_epoch: LeaderEpoch,
+    pub reserved_topic_ids: Arc<VecDeque<(TopicId, TopicName)>>,
 }
 
 impl Annotations {
     pub(super) fn apply(&mut self, annotation: Annotation) {
         match annotation {
             Annotation::DeletedTopic(id, name) => {
+                if let Some(index) = self.reserved_topic_ids.iter().position(|(reserved, _)| *reserved == id) {
+                    Arc::make_mut(&mut self.reserved_topic_ids).remove(index);
+                }
                 let deleted = Arc::make_mut(&mut self.deleted_topics);
                 if deleted.len() >= DELETED_TOPICS_MAX {
                     deleted.pop_front();
@@ -82,6 +95,8 @@ impl Annotations {
             }
             Annotation::ReplicaLimit(broker, limit) => _ = self.replica_limits.insert(broker, limit),
             Annotation::QuorumRole(broker, role) => _ = self.quorum_roles.insert(broker, role),
+            Annotation::RestoreEpoch(epoch) => self.restore_epoch = epoch,
+            Annotation::ReservedTopicId(id, name) => Arc::make_mut(&mut self.reserved_topic_ids).push_back((id, name)),
         }
     }
 
@@ -89,7 +104,9 @@ impl Annotations {
         let deleted = self.deleted_topics.iter().map(|(id, name)| Annotation::DeletedTopic(*id, name.clone()));
         let limits = self.replica_limits.iter().map(|(broker, limit)| Annotation::ReplicaLimit(*broker, *limit));
         let roles = self.quorum_roles.iter().map(|(broker, role)| Annotation::QuorumRole(*broker, *role));
-        deleted.chain(limits).chain(roles).map(|annotation| annotation.to_record())
+        let restore = (self.restore_epoch > LeaderEpoch::ZERO).then_some(Annotation::RestoreEpoch(self.restore_epoch));
+        let reserved = self.reserved_topic_ids.iter().map(|(id, name)| Annotation::ReservedTopicId(*id, name.clone()));
+        deleted.chain(limits).chain(roles).chain(restore).chain(reserved).map(|annotation| annotation.to_record())
     }
 }
 
@@ -113,7 +130,7 @@ mod tests {
             restored.apply(&Record::decode(record.encode().into()).expect("decodes"));
         }
         assert_eq!(restored, image);
-        let Annotations { deleted_topics, replica_limits, quorum_roles } = restored.annotations();
+        let Annotations { deleted_topics, replica_limits, quorum_roles, .. } = restored.annotations();
         assert!(deleted_topics.iter().map(|(id, _)| *id).eq((2..DELETED_TOPICS_MAX + 2).map(id_of)));
         assert_eq!((replica_limits[&broker], quorum_roles[&broker]), (9, QuorumRole::Observer));
         assert_eq!(restored.resources_set().count(), 0);

@@ -111,8 +111,9 @@ fn create_topic(
         lower_min_isr(&mut settings, replicas.len());
     }
     let partitions =
-        (0..).zip(&placed).map(|(index, replicas)| new_partition(index, replicas, placement)).collect::<Result<Vec<_>, _>>()?;
-    let id = topic.sending.map_or_else(|| (cx.new_id)(), |sending| sending.topic_id());
+        (0..).zip(&placed).map(|(index, replicas)| new_partition(image, index, replicas, placement)).collect::<Result<Vec<_>, _>>()?;
+    let reserved = image.annotations().reserved_topic_ids.iter().find(|(_, reserved)| *reserved == name).map(|(id, _)| *id);
+    let id = reserved.or(topic.sending.map(|sending| sending.topic_id())).unwrap_or_else(|| (cx.new_id)());
     records.push(Record::Topic { name, id });
     records.extend(partitions.into_iter().map(|(index, partition)| Record::Partition { topic: id, index, partition }));
     let set = settings.iter().map(|(name, value)| Record::TopicSetting { topic: id, name: name.clone(), value: Some(value.clone()) });
@@ -146,11 +147,19 @@ fn already_created(topic: &Topic) -> Created {
 }
 
 /// Returns the initial state of a partition. All active replicas are in the ISR, because the log is empty.
-fn new_partition(index: i32, replicas: &[BrokerId], placement: &Placement<'_>) -> Result<(PartitionIndex, Partition), ControllerError> {
+fn new_partition(
+    image: &ClusterImage,
+    index: i32,
+    replicas: &[BrokerId],
+    placement: &Placement<'_>,
+) -> Result<(PartitionIndex, Partition), ControllerError> {
     let isr: Vec<BrokerId> = replicas.iter().copied().filter(|id| placement.is_active(*id)).collect();
     let leader = Some(*isr.first().ok_or(ControllerError::NobodyActive { partition: index })?);
     let index = PartitionIndex::new(index).expect("counted from 0");
-    Ok((index, Partition { replicas: replicas.to_vec(), isr, leader, ..Partition::default() }))
+    Ok((
+        index,
+        Partition { replicas: replicas.to_vec(), isr, leader, leader_epoch: image.annotations().restore_epoch, ..Partition::default() },
+    ))
 }
 
 /// The topics with `.` or `_` in their names, keyed by their metric names. Built on first use.
@@ -322,8 +331,10 @@ fn add_partitions(
             (0..new_count).map(|_| place(replicas_count, placement, capacity)).collect()
         }
     })?;
-    let partitions =
-        (current_count..).zip(&placed).map(|(index, replicas)| new_partition(index, replicas, placement)).collect::<Result<Vec<_>, _>>()?;
+    let partitions = (current_count..)
+        .zip(&placed)
+        .map(|(index, replicas)| new_partition(image, index, replicas, placement))
+        .collect::<Result<Vec<_>, _>>()?;
     *added_count = requested;
     records.extend(partitions.into_iter().map(|(index, partition)| Record::Partition { topic: topic.id, index, partition }));
     Ok(PartitionsAdded { partitions_count: request.count })

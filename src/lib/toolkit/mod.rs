@@ -25,6 +25,7 @@ pub mod retention;
 pub mod time_range;
 pub mod topic_config;
 pub mod users;
+pub mod wait;
 
 pub use cancellation::CancellationToken;
 pub use endpoint::Endpoint;

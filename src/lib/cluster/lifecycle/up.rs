@@ -152,6 +152,7 @@ impl Plan {
         Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo)).await?;
         Box::pin(Provisioner { cluster: &cluster, environment, program: &self.program }.run()).await?;
         Box::pin(cluster.declare_request_faults(environment)).await?;
+        self.home.save_definition(self, environment)?;
         undo.disarm();
         if let Some(dir) = cluster.state.data_folder() {
             self.home.note_data(dir)?;

@@ -67,7 +67,11 @@ pub fn spawn(params: &SpawnParams<'_>, state: &ClusterState, node: &NodeState, s
 
 /// Starts the process of a service. `output` names the files for stdout and stderr.
 pub fn spawn_service(program: &Path, home: &Home, state: &ClusterState, args: &[OsString], output: [&Path; 2]) -> io::Result<Process> {
-    spawn_detached(program, args, &with_markers(client_environment(home), SERVICE_OF, home.folder(), state), output, &[])
+    let mut environment = with_markers(client_environment(home), SERVICE_OF, home.folder(), state);
+    if let Some(token) = home.console_token().filter(|_| state.options.sasl.is_some()) {
+        environment.entry("KLOG_CONSOLE_TOKEN".into()).or_insert(token.into());
+    }
+    spawn_detached(program, args, &environment, output, &[])
 }
 
 fn spawn_detached(

@@ -84,6 +84,8 @@ pub mod k30006_broker_report;
 pub mod k30007_load_faults;
 #[doc(hidden)]
 pub mod k30008_trace;
+#[doc(hidden)]
+pub mod k30009_maintain_logs;
 
 /// A request of an API in [`ApiKey`], with its response type.
 pub trait Request: Wire + Default + 'static {
@@ -271,6 +273,7 @@ macro_rules! apis {
     (@compare BrokerReport $($not_in_kafka:ident)*) => {};
     (@compare LoadFaults $($not_in_kafka:ident)*) => {};
     (@compare Trace $($not_in_kafka:ident)*) => {};
+    (@compare MaintainLogs $($not_in_kafka:ident)*) => {};
     (@compare $name:ident $compared:ident $module:ident $request:ident $response:ident) => {
         $compared.message::<$module::$request, kafka_protocol::messages::$request>(Api::$name, "request");
         $compared.message::<$module::$response, kafka_protocol::messages::$response>(Api::$name, "response");
@@ -355,6 +358,7 @@ apis! {
         30006 BrokerReport k30006_broker_report BrokerReportRequest BrokerReportResponse 0..=0;
         30007 LoadFaults k30007_load_faults LoadFaultsRequest LoadFaultsResponse 0..=0;
         30008 Trace k30008_trace TraceRequest TraceResponse 0..=0;
+        30009 MaintainLogs k30009_maintain_logs MaintainLogsRequest MaintainLogsResponse 0..=0;
     }
 }
 

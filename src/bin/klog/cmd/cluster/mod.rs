@@ -14,11 +14,13 @@ mod list;
 mod logs;
 mod nodes;
 mod quorum;
+mod reset;
 mod restart;
 mod rm;
 mod run;
 mod secrets;
 mod services;
+mod snapshot;
 pub mod status;
 mod trace;
 mod unregister;
@@ -92,6 +94,8 @@ pub fn command() -> Subcommand {
             corrupt::command(),
             fault::command(),
             faults::heal_command(),
+            snapshot::command(),
+            reset::command(),
             add::command(),
             decommission::command(),
             logs::command(),

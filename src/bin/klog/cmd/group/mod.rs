@@ -8,6 +8,7 @@ mod forget;
 mod kick;
 mod list;
 mod reset;
+mod wait;
 
 use klog::client::ErrorCode;
 use klog::toolkit::groups::{self, GroupState};
@@ -38,6 +39,7 @@ pub fn command() -> Subcommand {
             forget::command(),
             kick::command(),
             config::command(),
+            wait::command(),
         ])
 }
 

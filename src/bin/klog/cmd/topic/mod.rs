@@ -9,12 +9,14 @@ mod describe;
 mod filter;
 mod grow;
 mod list;
+mod maintain;
 mod offsets;
 mod reassignments;
 mod redrive;
 mod replicas;
 mod selector;
 mod trim;
+pub mod wait;
 
 use std::time::Duration;
 
@@ -48,6 +50,9 @@ pub fn command() -> Subcommand {
             apply::command(),
             copy::command(),
             redrive::command(),
+            wait::command(),
+            maintain::compact_command(),
+            maintain::expire_command(),
         ])
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
+use crate::broker::api::handlers::k30009_maintain_logs;
 use crate::broker::api::reply::{Close, Reply, Responder};
 use crate::broker::drivers::quorum::{DriverCommand, handle_control};
 use crate::fault::FaultSpec;
@@ -23,7 +24,15 @@ use super::forward;
 pub fn serves(api: Api) -> bool {
     matches!(
         api,
-        Api::Raft | Api::Control | Api::Forward | Api::Faults | Api::ShareState | Api::BrokerReport | Api::LoadFaults | Api::Trace
+        Api::Raft
+            | Api::Control
+            | Api::Forward
+            | Api::Faults
+            | Api::ShareState
+            | Api::BrokerReport
+            | Api::LoadFaults
+            | Api::Trace
+            | Api::MaintainLogs
     )
 }
 
@@ -77,6 +86,10 @@ pub fn begin(
             Ok(Reply::Pending(Box::pin(async move {
                 Ok(encode(&cx, responder, &cx.node.controller_client.handle_report(peer, &request).await))
             })))
+        }
+        Api::MaintainLogs => {
+            let (request, cx) = (responder.decode(cx, body)?, cx.clone());
+            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &k30009_maintain_logs::handle(&cx.node, request).await)) })))
         }
         _ => Err(Close),
     }
