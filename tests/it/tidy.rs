@@ -13,7 +13,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("config", &["types"]),
     ("access", &["types"]),
     ("fault", &["types", "wire"]),
-    ("schema", &[]),
+    ("schema", &["types"]),
     ("log", &["types", "os", "wire", "config"]),
     ("replica", &["types", "config"]),
     ("raft", &["types", "os", "wire", "config"]),

@@ -19,7 +19,7 @@ use self::transport::{Outgoing, Transport, TransportState};
 use super::connector::Connector;
 use super::sasl::{SaslSession, TokenCache};
 use super::{ClientConfig, ClientError, Diagnostics, SecurityConfig, concurrent};
-use crate::types::limits;
+use crate::types::{CollectMap as _, limits};
 use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use crate::wire::api::{Api, ApiKey, ApiRequest};
 use crate::wire::codec::{Wire, Writer};
@@ -147,11 +147,11 @@ impl Connection {
             let response: ApiVersionsResponse = self.parse::<ApiVersionsRequest>(if is_unsupported { 0 } else { version }, frame)?;
             let apis =
                 response.api_keys.iter().filter_map(|api| Some((Api::try_from(api.api_key).ok()?, (api.min_version, api.max_version))));
-            self.apis = apis.collect();
+            self.apis = apis.collect_map();
             match ErrorCode::from(response.error_code) {
                 ErrorCode::None => {
                     self.features =
-                        response.finalized_features.into_iter().map(|feature| (feature.name, feature.max_version_level)).collect();
+                        response.finalized_features.into_iter().map(|feature| (feature.name, feature.max_version_level)).collect_map();
                     return Ok(());
                 }
                 ErrorCode::UnsupportedVersion if version > 0 => {
@@ -178,7 +178,7 @@ impl Connection {
 
     /// Returns the API versions that the broker supports.
     pub fn ranges(&self) -> ApiRanges {
-        self.apis.iter().filter_map(|(api, range)| Some((ApiKey::try_from(api.number()).ok()?, *range))).collect()
+        self.apis.iter().filter_map(|(api, range)| Some((ApiKey::try_from(api.number()).ok()?, *range))).collect_map()
     }
 
     /// Like [`Self::ranges`], including the APIs that [`ApiKey`] lacks.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
+use crate::types::{BrokerId, LeaderEpoch, OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k03_metadata::{MetadataResponse, ResponsePartition, ResponseTopic};
 use crate::wire::error::ErrorCode;
 
@@ -186,14 +186,14 @@ fn topic_from_wire(name: TopicName, topic: ResponseTopic) -> TopicInfo {
     let mut partitions: Vec<PartitionInfo> = topic.partitions.into_iter().filter_map(partition_from_wire).collect();
     let end = i32::try_from(partitions.len()).unwrap_or(i32::MAX).saturating_add(MISSING_MAX);
     partitions.retain(|partition| partition.index.get() < end);
-    partitions.sort_by_key(|partition| partition.index);
+    partitions.order_by_key(|partition| partition.index);
     partitions.dedup_by_key(|partition| partition.index);
     let is_missing = |number: &i32| partitions.binary_search_by_key(number, |partition| partition.index.get()).is_err();
     let missing: Vec<i32> = (0..partitions.last().map_or(0, |last| last.index.get())).filter(is_missing).collect();
     let leaderless =
         |partition_index| ResponsePartition { partition_index, leader_id: -1, leader_epoch: -1, ..ResponsePartition::default() };
     partitions.extend(missing.into_iter().map(leaderless).filter_map(partition_from_wire));
-    partitions.sort_by_key(|partition| partition.index);
+    partitions.order_by_key(|partition| partition.index);
     let id = Some(topic.topic_id).filter(|id| *id != Uuid::ZERO);
     TopicInfo { name, id, internal: topic.is_internal, partitions }
 }

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use super::connector::ATTEMPT_DELAY;
 use super::{Boxed, Client, ClientError, Connection, Shared, backoff, lock, with_port};
-use crate::types::BrokerId;
+use crate::types::{BrokerId, OrderBy as _};
 
 /// The server at the other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -101,7 +101,7 @@ impl Client {
         endpoints.rotate_left(first.unwrap_or_default());
         endpoints.extend(self.config().bootstrap_servers.iter().map(|server| Endpoint::Bootstrap(with_port(server))));
         let unresponsive = lock(&self.shared.unresponsive);
-        endpoints.sort_by_key(|endpoint| unresponsive.contains(endpoint));
+        endpoints.order_by_key(|endpoint| unresponsive.contains(endpoint));
         endpoints
     }
 

@@ -103,7 +103,7 @@ pub use crate::os::unsent_bytes;
 #[doc(hidden)]
 pub use crate::wire::api::k30008_trace::TracedRequest;
 
-use crate::types::BrokerId;
+use crate::types::{BrokerId, OrderBy as _};
 use lifecycle::start::{self, PreviousState, StartGuard};
 use store::home::ClusterLock;
 use store::{data_dir, recovery};
@@ -432,7 +432,7 @@ async fn terminate_all(processes: Vec<(BrokerId, Process)>) -> Vec<Stopped> {
         });
     }
     let mut stopped = stopping.join_all().await;
-    stopped.sort_by_key(|stopped| stopped.id);
+    stopped.order_by_key(|stopped| stopped.id);
     stopped
 }
 

@@ -7,7 +7,7 @@ use super::keys::{RACK_AWARE, Scope, key, keys};
 use super::layers::Layers;
 use super::value::{Value, address_counts};
 use super::{ConfigError, Settings, TopicConfig};
-use crate::types::limits;
+use crate::types::{CollectMap as _, limits};
 
 /// The defaults that differ from Kafka's. They are applied as static configs.
 ///
@@ -300,7 +300,7 @@ impl BrokerConfig {
             connections_max: count("max.connections"),
             connections_per_address_max: count("max.connections.per.ip"),
             connections_per_address: match value("max.connections.per.ip.overrides") {
-                Some(Value::Text(pairs)) => address_counts(&pairs).unwrap_or_default().into_iter().collect(),
+                Some(Value::Text(pairs)) => address_counts(&pairs).unwrap_or_default().into_iter().collect_map(),
                 other => unreachable!("max.connections.per.ip.overrides is a text, not {other:?}"),
             },
             connections_per_s_max: u32::try_from(number("max.connection.creation.rate"))

@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::access::{Acl, AclFilter, Acls, Credential, Mechanism, Quota, QuotaEntity, QuotaKey, Quotas};
+use crate::types::CollectMap as _;
 use crate::types::limits::{ACLS_REPEATED_MAX, SALT_BYTES_MAX};
 
 use super::error::ControllerError;
@@ -196,7 +197,7 @@ pub struct QuotaChange {
 pub(super) fn quotas(image: &ClusterImage, changes: &[QuotaChange], records: &mut Vec<Record>) {
     for QuotaChange { entity, limits } in changes {
         let current = image.access().quotas.get(entity);
-        let limits: BTreeMap<QuotaKey, Option<Quota>> = limits.iter().copied().collect();
+        let limits: BTreeMap<QuotaKey, Option<Quota>> = limits.iter().copied().collect_map();
         let changed = limits.into_iter().filter(|(key, quota)| current.and_then(|current| current.get(key)).copied() != *quota);
         records.extend(changed.map(|(key, quota)| Record::Quota { entity: entity.clone(), key, quota }));
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::types::{BrokerId, TopicName};
+use crate::types::{BrokerId, CollectMap as _, TopicName};
 
 use super::error::ControllerError;
 use super::image::ClusterImage;
@@ -21,7 +21,7 @@ struct Usage {
 impl Capacity {
     pub(super) fn of(image: &ClusterImage) -> Capacity {
         let limits = image.annotations().replica_limits.iter().filter(|(id, _)| image.broker(**id).is_some());
-        let mut brokers: BTreeMap<_, _> = limits.map(|(id, limit)| (*id, Usage { limit: *limit, existing: 0, added: 0 })).collect();
+        let mut brokers = limits.map(|(id, limit)| (*id, Usage { limit: *limit, existing: 0, added: 0 })).collect_map();
         for id in image.topics().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas) {
             brokers.entry(*id).and_modify(|usage| usage.existing += 1);
         }

@@ -18,7 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{self, Key, Layers, Scope, Settings, Value};
-use crate::types::{BrokerId, PartitionIndex};
+use crate::types::{BrokerId, CollectMap as _, PartitionIndex};
 
 use super::command::Resource;
 use super::decide::DecisionContext;
@@ -58,7 +58,10 @@ impl<'a> Elector<'a> {
         Elector {
             layers: Layers { node: &NONE, cluster: image.settings(&Resource::Cluster), fixed: cx.fixed },
             min_in_sync: key("min.insync.replicas"),
-            static_min_isr: image.brokers().filter_map(|broker| Some((broker.id, usize::try_from(broker.min_in_sync?).ok()?))).collect(),
+            static_min_isr: image
+                .brokers()
+                .filter_map(|broker| Some((broker.id, usize::try_from(broker.min_in_sync?).ok()?)))
+                .collect_map(),
             unclean: key("unclean.leader.election.enable"),
             alive: ids_where(|broker| !broker.fenced),
             active: ids_where(Broker::is_active),

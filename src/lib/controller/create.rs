@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use crate::config::{self, BrokerConfig, Layers, Scope, Settings, TopicConfig};
-use crate::types::{BrokerId, PartitionIndex, Placement, TopicName, limits};
+use crate::types::{BrokerId, CollectMap as _, OrderBy as _, PartitionIndex, Placement, TopicName, limits};
 
 use super::capacity::Capacity;
 use super::command::{Assignment, NewPartitions, NewTopic, Replication, Resource};
@@ -61,7 +61,8 @@ pub(super) fn topics(
     let requested = topics.iter().fold(0usize, |sum, topic| sum.saturating_add(requested_partitions(topic, cx.config)));
     let (mut placement, mut capacity, by_metric_name) = (image.placement(), Capacity::of(image), TopicsByMetricName::new());
     let spelling = |name: &str| (name.to_ascii_lowercase(), name.to_owned());
-    let mut spellings: Option<BTreeMap<_, _>> = cx.folds_case.then(|| image.topics().map(|topic| spelling(topic.name.as_str())).collect());
+    let mut spellings: Option<BTreeMap<_, _>> =
+        cx.folds_case.then(|| image.topics().map(|topic| spelling(topic.name.as_str())).collect_map());
     reject_duplicates(topics, |topic| topic.name.clone(), |topic| format!("Topic '{}'", topic.name))
         .into_iter()
         .map(|(name, topic)| {
@@ -174,7 +175,7 @@ fn validate_name(image: &ClusterImage, name: &str, by_metric_name: &TopicsByMetr
         return Err(ControllerError::Exists { name: name.to_owned() });
     }
     let metric_name = |name: &str| name.contains(['.', '_']).then(|| name.replace('.', "_"));
-    let all = || image.topics().filter_map(|topic| Some((metric_name(topic.name.as_str())?, topic.name.clone()))).collect();
+    let all = || image.topics().filter_map(|topic| Some((metric_name(topic.name.as_str())?, topic.name.clone()))).collect_map();
     if let Some(other) = metric_name(name).and_then(|own| by_metric_name.get_or_init(all).get(&own)) {
         return Err(ControllerError::Collision { name: name.to_owned(), other: other.clone() });
     }
@@ -238,7 +239,7 @@ fn check_assignments(topic: &NewTopic, placement: &Placement<'_>) -> Result<Vec<
         return Err(ControllerError::CountAndAssignment { what: "Number of partitions" });
     }
     let mut rows: Vec<&Assignment> = topic.assignments.iter().collect();
-    rows.sort_by_key(|row| row.partition);
+    rows.order_by_key(|row| row.partition);
     if !rows.iter().map(|row| row.partition).eq((0..).take(rows.len())) {
         let why = "partitions should be a consecutive 0-based integer sequence, each named once".to_owned();
         return Err(ControllerError::BadAssignment { why });

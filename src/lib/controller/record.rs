@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::access::{
     Acl, AclEntry, AclOperation, Credential, EntityName, Mechanism, PatternType, Permission, Quota, QuotaEntity, QuotaKey, ResourceKind,
 };
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName, Uuid};
+use crate::types::{BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName, Uuid};
 use crate::wire::codec::{DecodeError, Reader, Version, Wire, Writer, message};
 
 use super::command::Resource;
@@ -304,7 +304,7 @@ fn broker(body: BrokerBody) -> Result<Record, RecordError> {
         fenced: body.fenced,
         in_controlled_shutdown: body.in_controlled_shutdown,
         advertised: address(body.host, body.port)?,
-        listeners: body.listeners.into_iter().map(|ListenerBody { name, host, port }| (name, (host, port))).collect(),
+        listeners: body.listeners.into_iter().map(|ListenerBody { name, host, port }| (name, (host, port))).collect_map(),
         internal: address(body.internal_host, body.internal_port)?,
         rack: body.rack,
         min_in_sync: u32::try_from(body.min_in_sync).ok().filter(|min| *min > 0),

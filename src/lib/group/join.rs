@@ -2,14 +2,13 @@
 //!
 //! The rules follow Kafka's `classicGroupJoin` methods (KIP-62, KIP-345, KIP-394, KIP-814).
 
-use std::collections::BTreeMap;
-
 use super::appends::Completion;
 use super::context::StepContext;
 use super::event::{GroupError, InstanceId, Join, JoinRejection, JoinReply, MemberId, Reply, Ticket};
 use super::members::Member;
 use super::state::{Group, PendingMember, Phase};
 use super::timers::Timer;
+use crate::types::CollectMap as _;
 use crate::types::limits::{MEMBER_ID_AWAITED_MS_MAX, MEMBER_ID_PROMISED_MS_MAX};
 
 /// The maximum length of the client id or instance id that prefixes a member id.
@@ -205,7 +204,7 @@ impl Group {
             return;
         }
         self.queued_rejoins = Some(Vec::new());
-        let assignments: BTreeMap<_, _> = self.members.iter().map(|m| (m.id.clone(), m.assignment.clone())).collect();
+        let assignments = self.members.iter().map(|m| (m.id.clone(), m.assignment.clone())).collect_map();
         cx.append(self.records(&assignments), Completion::StaticRejoin { group: self.id.clone(), rejoins });
     }
 

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::types::CollectMap as _;
+
 use super::appends::Completion;
 use super::context::StepContext;
 use super::event::{Generation, GroupError, MemberId, Reply, Sync, SyncReply, Ticket};
@@ -64,7 +66,7 @@ impl Group {
     }
 
     fn write_assignments(&mut self, cx: &mut StepContext<'_>, assignments: Vec<(MemberId, Bytes)>) {
-        let assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect();
+        let assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect_map();
         self.is_written = true;
         let records = self.records(&assignments);
         cx.append(records, Completion::Assign { group: self.id.clone(), generation: self.generation, assignments });

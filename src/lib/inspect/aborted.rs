@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use super::Segment;
 use super::scan::FoundBatch;
 use super::verify::entries;
+use crate::types::CollectMap as _;
 use crate::wire::records::{BatchHeader, ControlType};
 
 /// An aborted transaction.
@@ -88,7 +89,7 @@ impl Transactions {
         if let Some(stray) = listed.iter().find(|listed| !markers.contains(&(listed.producer_id, listed.marker))) {
             return Some(format!("no transaction of producer {} was aborted at offset {}", stray.producer_id, stray.marker));
         }
-        let firsts: BTreeMap<i64, i64> = listed.iter().map(|listed| (listed.marker, listed.first)).collect();
+        let firsts: BTreeMap<i64, i64> = listed.iter().map(|listed| (listed.marker, listed.first)).collect_map();
         let missing =
             aborted.iter().find(|aborted| must_be_complete && firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first))?;
         Some(format!("missing entry for the transaction at offset {}, aborted at offset {}", missing.first, missing.marker))

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use crate::log::{DamageReport, MANIFEST, SWAP_ENDING, SWAP_LEFT, audit, has_recorded_damage, partition_of};
 pub use crate::log::{DataFolder, FolderError};
-use crate::types::files;
+use crate::types::{OrderBy as _, files};
 pub use crate::wire::records::{BatchHeader, Compression, Headers, RecordError};
 pub use corrupt::{Corrupted, corrupt};
 pub use repair::{Repair, Repaired, repair, repair_data_folder};
@@ -80,7 +80,7 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
             found.extend(partition(&entry.path())?.filter(is_of_log));
         }
     }
-    found.sort_by(|a, b| (&a.topic, a.number).cmp(&(&b.topic, b.number)));
+    found.order_by(|a, b| (&a.topic, a.number).cmp(&(&b.topic, b.number)));
     Ok(found)
 }
 
@@ -157,7 +157,7 @@ fn partition(dir: &Path) -> io::Result<Option<Partition>> {
         let path = entry?.path();
         segments.extend(base_of(&path).map(|base| Segment { base, path }).filter(Segment::has_broker_name));
     }
-    segments.sort_by_key(|segment| segment.base);
+    segments.order_by_key(|segment| segment.base);
     Ok(Some(Partition { name, topic, number, folder: dir.to_owned(), segments }))
 }
 

@@ -12,8 +12,8 @@ use super::verify::{Problem, verify, verify_data_folder};
 use super::{Partition, Segment, base_of};
 use crate::log::{DamageReport, MANIFEST, accept_loss, allow_gaps, empty_batch};
 use crate::os::{replace_file, sync_folder};
-use crate::types::Offset;
 use crate::types::files::{LEADER_EPOCHS, META};
+use crate::types::{Offset, OrderBy as _};
 
 /// One change that a repair made, or would make in a dry run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -162,7 +162,7 @@ fn with_missing(partition: &Partition, damaged: &[DamageReport], dry: bool, done
             partition.segments.extend(base_of(&damage.file).map(|base| Segment { base, path: damage.file.clone() }));
         }
     }
-    partition.segments.sort_by_key(|segment| segment.base);
+    partition.segments.order_by_key(|segment| segment.base);
     Ok(partition)
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::controller::{BrokerRef, ClusterImage, ControllerError, IsrChange, Partition};
 use crate::replica::{Assignment, IsrResponse};
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, TopicId};
 
 /// An ISR change that a leader requests from the controller. See [`crate::replica::Effect::ProposeIsr`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub(crate) fn isr_answer_of(outcome: Result<Partition, ControllerError>, leader_
 
 /// Returns the brokers that may join an ISR, with their current epochs.
 pub(crate) fn active_brokers(image: &ClusterImage) -> BTreeMap<BrokerId, BrokerEpoch> {
-    image.brokers().filter(|broker| broker.is_active()).map(|broker| (broker.id, broker.epoch)).collect()
+    image.brokers().filter(|broker| broker.is_active()).map(|broker| (broker.id, broker.epoch)).collect_map()
 }
 
 /// Maps a partition's metadata to the assignment of its replicas. `active` comes from [`active_brokers`].
@@ -76,6 +76,6 @@ pub(crate) fn assignment_of(partition: &Partition, active: &BTreeMap<BrokerId, B
         isr: isr.collect(),
         replicas: partition.replicas.iter().copied().collect(),
         removing: partition.removing.iter().copied().collect(),
-        eligible: partition.replicas.iter().filter_map(|id| Some((*id, *active.get(id)?))).collect(),
+        eligible: partition.replicas.iter().filter_map(|id| Some((*id, *active.get(id)?))).collect_map(),
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::controller::IsrChange;
 use crate::log::{Log, RepairError, RepairStage};
 use crate::os::is_disk_full;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, OrderBy as _};
 
 use super::{Driver, Observer};
 
@@ -45,7 +45,7 @@ impl<O: Observer> Driver<O> {
     pub fn repair_peers(&self, me: BrokerId) -> Vec<BrokerId> {
         let assignment = self.replica.assignment();
         let mut peers: Vec<BrokerId> = assignment.replicas.iter().copied().filter(|id| *id != me).collect();
-        peers.sort_by_key(|id| (assignment.leader != Some(*id), !assignment.isr.contains(id)));
+        peers.order_by_key(|id| (assignment.leader != Some(*id), !assignment.isr.contains(id)));
         peers
     }
 

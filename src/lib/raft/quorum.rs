@@ -18,7 +18,7 @@ use super::{
     Divergence, MembershipChange, MembershipChangeError, Message, NotLeader, Output, Progress, Proposed, QuorumConfig, RaftError, Status,
 };
 use crate::os::Disk;
-use crate::types::{BrokerId, limits};
+use crate::types::{BrokerId, CollectMap as _, limits};
 use startup::StartupWait;
 
 /// The delay between the campaigns of nodes that learn of the leader's exit at the same time. It avoids split votes.
@@ -523,7 +523,7 @@ impl<D: Disk> Quorum<D> {
             last_index: raft.raft_log.last_index(),
             voters: self.voters(),
             learners: self.learners(),
-            progress: if leads { raft.prs().iter().filter_map(progress).collect() } else { BTreeMap::new() },
+            progress: if leads { raft.prs().iter().filter_map(progress).collect_map() } else { BTreeMap::new() },
         }
     }
 

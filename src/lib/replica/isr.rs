@@ -17,7 +17,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::types::{BrokerId, Tick};
+use crate::types::{BrokerId, CollectMap as _, Tick};
 
 use super::{Assignment, Effect, Replica};
 
@@ -210,7 +210,7 @@ impl Replica {
         out.push(Effect::ProposeIsr {
             leader_epoch: assignment.leader_epoch,
             partition_epoch: assignment.partition_epoch,
-            isr: proposal.isr.iter().map(|id| (*id, epoch_of(id))).collect(),
+            isr: proposal.isr.iter().map(|id| (*id, epoch_of(id))).collect_map(),
         });
     }
 }

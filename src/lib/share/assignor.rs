@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::groups::{Environment, Member};
-use crate::types::TopicId;
+use crate::types::{OrderBy as _, TopicId};
 use crate::wire::api::k76_share_group_heartbeat::ResponseTopicPartition;
 
 /// Returns the assignment of member `id`, which subscribes to `topics`, ordered by topic id.
@@ -26,7 +26,7 @@ pub fn assign(members: &BTreeMap<String, Member>, id: &str, topics: &[String], e
         }
         assignment.push(ResponseTopicPartition { topic_id, partitions: partitions.into_iter().collect() });
     }
-    assignment.sort_by_key(|topic| topic.topic_id);
+    assignment.order_by_key(|topic| topic.topic_id);
     assignment
 }
 

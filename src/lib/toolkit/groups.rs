@@ -6,7 +6,7 @@ use crate::client::{Admin, Client, ClientError, CommittedOffset, GroupInfo, Grou
 use crate::toolkit::Reporter;
 use crate::toolkit::format::text::count_of;
 use crate::toolkit::lag::{LagSnapshot, TotalLag};
-use crate::types::{Offset, TopicName, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 
 /// The state that brokers report for a group that does not exist.
 pub const DEAD: &str = "Dead";
@@ -64,7 +64,7 @@ impl GroupState {
             Err(ClientError::Unsupported { .. }) => BTreeMap::new(),
             result => result?,
         };
-        let committed = share.iter().filter_map(|(tp, offset)| Some((tp.clone(), CommittedOffset::at(offset.start?)))).collect();
+        let committed = share.iter().filter_map(|(tp, offset)| Some((tp.clone(), CommittedOffset::at(offset.start?)))).collect_map();
         Ok(GroupState { info, committed, share })
     }
 

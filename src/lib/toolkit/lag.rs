@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::client::{Admin, ClientError, Cluster, CommittedOffset, ErrorCode, GroupMember, Isolation, OffsetSpec};
 use crate::toolkit::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::toolkit::{ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicPartition};
 
 /// The watermarks needed to compute lag. Lag is unknown for deleted and unavailable partitions, and for an offset past the end of the log.
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ impl LagSnapshot {
             Watermarks::fetch(&best_effort, &others, Isolation::ReadCommitted)
         );
         let (ends, other_partitions) = (ends?, other_partitions.unwrap_or_default());
-        let high_watermarks = high_watermarks?.into_iter().filter_map(|(tp, listed)| Some((tp, listed.ok()?.offset?))).collect();
+        let high_watermarks = high_watermarks?.into_iter().filter_map(|(tp, listed)| Some((tp, listed.ok()?.offset?))).collect_map();
         let is_there = |tp: &TopicPartition| cluster.partition(tp).is_some() || topic_error(cluster, tp).is_some();
         let unavailable = tps.iter().filter(|tp| is_there(tp) && ends.of(tp).is_none()).cloned().collect();
         Ok(LagSnapshot { ends, high_watermarks, other_partitions, unavailable, partitions })

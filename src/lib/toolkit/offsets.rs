@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::client::{Admin, Client, ClientError, Consumer, Fetched, Isolation, OffsetSpec};
 use crate::toolkit::Reporter;
 use crate::toolkit::format::offset_expr::OffsetExpr;
-use crate::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
+use crate::types::{CollectMap as _, Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
 
 /// The timeout for optional requests that must not delay the main work.
 pub const BEST_EFFORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -116,7 +116,7 @@ pub async fn truncated_ends<'a>(
     // A consumer beyond the log end is about to rewind and must not appear finished.
     let is_short =
         |tp, end| consumer.position(tp).zip(consumer.cached_end_offset(tp)).is_some_and(|(at, reported)| (at..end).contains(&reported));
-    let suspected: BTreeMap<_, _> = ends.filter(|(tp, end)| is_short(*tp, *end)).collect();
+    let suspected = ends.filter(|(tp, end)| is_short(*tp, *end)).collect_map();
     if suspected.is_empty() {
         return Vec::new();
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::Reporter;
 use super::offsets::{self, NO_LEADER_TIMEOUT};
 use crate::client::{ClientError, Consumer, Event, Fetched};
-use crate::types::{Offset, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicPartition};
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 
@@ -62,7 +62,7 @@ impl RangeReader {
         ranges.retain(|_, range| !range.is_empty());
         consumer.set_retry_timeout(Some(NO_LEADER_TIMEOUT));
         consumer.assign_ranges(&ranges).await?;
-        Ok(RangeReader { ends: ranges.into_iter().map(|(tp, range)| (tp, range.end)).collect(), pending: VecDeque::new() })
+        Ok(RangeReader { ends: ranges.into_iter().map(|(tp, range)| (tp, range.end)).collect_map(), pending: VecDeque::new() })
     }
 
     /// Returns whether all ranges have ended and all events were returned.

@@ -10,7 +10,7 @@ use crate::toolkit::format::text::{count_of, list_of};
 use crate::toolkit::groups::{GroupState, fetch_offsets};
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::{Reporter, ToolError, ToolErrorKind};
-use crate::types::{Offset, RecordCount, TopicPartition};
+use crate::types::{CollectMap as _, Offset, RecordCount, TopicPartition};
 
 /// A topic and some of its partitions, or all of them for `None`.
 pub type TopicSelection = (String, Option<BTreeSet<i32>>);
@@ -95,8 +95,12 @@ impl ResetPlan {
         let sources: Commits = match target {
             ResetTarget::Offset(_) => Commits::new(),
             ResetTarget::Current => committed.clone(),
-            ResetTarget::Shift(by) => committed.iter().map(|(tp, at)| (tp.clone(), CommittedOffset::at(shifted(at.offset, *by)))).collect(),
-            ResetTarget::File { offsets, .. } => offsets.iter().map(|(tp, offset)| (tp.clone(), CommittedOffset::at(*offset))).collect(),
+            ResetTarget::Shift(by) => {
+                committed.iter().map(|(tp, at)| (tp.clone(), CommittedOffset::at(shifted(at.offset, *by)))).collect_map()
+            }
+            ResetTarget::File { offsets, .. } => {
+                offsets.iter().map(|(tp, offset)| (tp.clone(), CommittedOffset::at(*offset))).collect_map()
+            }
             ResetTarget::Group(other) => fetch_offsets(&admin, other).await?,
         };
         let is_position = matches!(target, ResetTarget::Offset(_));
@@ -116,9 +120,9 @@ impl ResetPlan {
             reporter.warn(&format!("the offset is past the end of the log, so the group will skip all records in: {}", list_of(beyond)));
         }
         let offsets: GroupOffsets = if let ResetTarget::Offset(expr) = target {
-            offsets::resolve(&admin, *expr, &ends).await?.into_iter().collect()
+            offsets::resolve(&admin, *expr, &ends).await?.into_iter().collect_map()
         } else {
-            sources.iter().filter_map(|(tp, at)| ends.of(tp).map(|(start, end)| (tp.clone(), at.offset.clamp(start, end)))).collect()
+            sources.iter().filter_map(|(tp, at)| ends.of(tp).map(|(start, end)| (tp.clone(), at.offset.clamp(start, end)))).collect_map()
         };
         if offsets.is_empty() {
             return Err(nothing_to_reset(&group, target, topics));

@@ -11,7 +11,7 @@ use super::format::offset_expr::{OffsetExpr, OffsetRange};
 use super::offsets::{self, Watermarks};
 use super::range_reader::{RangeEvent, RangeReader, Ranges};
 use crate::client::{Client, ClientError, Consumer, Fetched};
-use crate::types::{Offset, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicPartition};
 
 /// The search for late records ends after this many consecutive newer records, or after this many bytes of their keys and values.
 const LOOKAHEAD_RECORDS: usize = 100_000;
@@ -78,8 +78,8 @@ pub async fn find_ends(
 ) -> Result<BTreeMap<TopicPartition, RangeEnd>, ClientError> {
     let listed = offsets::resolve(&client.admin(), OffsetExpr::Time(end_ms), watermarks).await?;
     let mut searches: BTreeMap<_, _> =
-        listed.into_iter().zip(watermarks.end_offsets()).map(|((tp, start), (_, end))| (tp, Search::new(start..end))).collect();
-    let ranges = searches.iter().map(|(tp, search)| (tp.clone(), search.offsets.clone())).collect();
+        listed.into_iter().zip(watermarks.end_offsets()).map(|((tp, start), (_, end))| (tp, Search::new(start..end))).collect_map();
+    let ranges = searches.iter().map(|(tp, search)| (tp.clone(), search.offsets.clone())).collect_map();
     let mut consumer = Consumer::new(client);
     let mut reader = RangeReader::start(&mut consumer, ranges).await?;
     while !reader.is_done() {
@@ -98,7 +98,7 @@ pub async fn find_ends(
             Some(RangeEvent::Failed { .. }) | None => {}
         }
     }
-    Ok(searches.into_iter().map(|(tp, search)| (tp, search.result())).collect())
+    Ok(searches.into_iter().map(|(tp, search)| (tp, search.result())).collect_map())
 }
 
 /// The search for late records in one partition.

@@ -8,7 +8,7 @@ use crate::client::{
 };
 use crate::config::{Layers, Scope, Settings, items};
 use crate::toolkit::{Endpoint, Reporter};
-use crate::types::TopicName;
+use crate::types::{CollectMap as _, TopicName};
 
 /// The timeout for configs that are needed only for a warning. A hung broker must not block the change itself.
 pub const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,7 +38,7 @@ pub(super) async fn fetch_overrides(client: &Client, topic: &TopicName) -> Resul
 /// Returns the topic-level overrides among `all`.
 pub(super) fn overrides(all: &[ConfigEntry]) -> BTreeMap<String, String> {
     let own = all.iter().filter(|entry| entry.source == ConfigSource::Topic);
-    own.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
+    own.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect_map()
 }
 
 /// Compares two values of a topic config. Brokers normalize whitespace in lists and the case of booleans.

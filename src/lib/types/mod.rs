@@ -4,6 +4,7 @@ pub mod files;
 pub mod limits;
 pub mod pattern;
 
+mod collections;
 mod fetch_order;
 mod ids;
 mod offsets;
@@ -15,6 +16,8 @@ mod voting;
 #[cfg(test)]
 pub mod script;
 
+#[doc(hidden)]
+pub use collections::{CollectMap, OrderBy};
 pub(crate) use fetch_order::FetchOrder;
 pub use ids::{
     BrokerEpoch, BrokerId, GroupId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::BrokerId;
+use super::{BrokerId, CollectMap as _};
 
 /// A broker that can host replicas.
 #[derive(Clone, Copy, Debug)]
@@ -48,7 +48,7 @@ impl<'a> Placement<'a> {
     /// Computes the load of `hosts` from the existing partitions. Each partition is a replica list with the preferred leader first.
     pub fn new<'p>(hosts: impl Iterator<Item = Host<'a>>, partitions: impl Iterator<Item = &'p [BrokerId]>) -> Placement<'a> {
         let nodes = hosts.map(|host| (host.id, Load { rack: host.rack, is_active: host.is_active, ..Load::default() }));
-        let mut placement = Placement { nodes: nodes.collect() };
+        let mut placement = Placement { nodes: nodes.collect_map() };
         partitions.for_each(|replicas| placement.count(replicas, 1));
         placement
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, concurrently};
 use klog::config::Scope as ConfigScope;
 use klog::toolkit::topic_config::{DESCRIBE_TIMEOUT, is_set_by, lowers_retention};
-use klog::types::BrokerId;
+use klog::types::{BrokerId, CollectMap as _};
 use serde_json::json;
 
 use crate::args::{self, InvalidValue, KeyValue};
@@ -96,7 +96,7 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
         None => brokers(&session)?,
     };
     let mut report = Report::new(out, "configs", &["broker", "setting", "value", "source"]);
-    let mut unknown: BTreeMap<&str, bool> = keys.iter().map(|key| (*key, true)).collect();
+    let mut unknown: BTreeMap<&str, bool> = keys.iter().map(|key| (*key, true)).collect_map();
     let mut responded = false;
     for (resource, entries) in session.block_on(session.client.admin().describe_configs(&resources, false))? {
         match entries {
@@ -227,7 +227,7 @@ fn fetch_configs(session: &Session, broker: Option<BrokerId>) -> BTreeMap<String
     let resources = broker.map_or_else(|| brokers(session).unwrap_or_default(), |id| vec![ConfigResource::broker(id)]);
     let admin = session.client.admin().within(DESCRIBE_TIMEOUT);
     let results = session.block_on(concurrently(resources.iter().map(|resource| admin.try_configs_of(resource.clone(), true))));
-    resources.into_iter().zip(results).filter_map(|(resource, entries)| Some((resource.name, entries?))).collect()
+    resources.into_iter().zip(results).filter_map(|(resource, entries)| Some((resource.name, entries?))).collect_map()
 }
 
 /// Warns about brokers that override the changed config, and about changes that may delete records. `source` is the level being changed.

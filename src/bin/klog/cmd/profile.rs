@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use klog::client::PROPERTIES;
 use klog::registry::{RegistryConfig, RegistryProperty};
+use klog::types::CollectMap as _;
 use serde_json::json;
 
 use crate::args;
@@ -116,7 +117,7 @@ fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
         let display = |(key, value): (&String, &String)| {
             (klog::types::shown_key(key), if is_secret(key, value) { "…".to_owned() } else { value.clone() })
         };
-        let display: BTreeMap<String, String> = profile.properties.iter().map(display).collect();
+        let display: BTreeMap<String, String> = profile.properties.iter().map(display).collect_map();
         let properties: Vec<String> = display.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let row = vec![
             name.clone(),

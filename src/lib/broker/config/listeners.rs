@@ -2,6 +2,7 @@
 
 use crate::access::{DeclaredUsers, PLAIN_MODULE};
 use crate::config::{self, JAAS, Settings, items_of};
+use crate::types::CollectMap as _;
 
 use super::inter_broker::{LISTENER_KEYS, TlsMode};
 use super::{Advertised, ServerConfig};
@@ -230,7 +231,7 @@ pub fn listener_settings(settings: &Settings, name: &str) -> Settings {
         let (of, plain) = config::of_listener(key)?;
         matches_listener(of, name).then(|| (plain.to_owned(), value.clone()))
     });
-    settings.clone().into_iter().chain(own).collect()
+    settings.clone().into_iter().chain(own).collect_map()
 }
 
 fn inter_broker_listeners(settings: &Settings) -> impl Iterator<Item = &str> {

@@ -12,6 +12,7 @@ use crate::broker::config::{Advertised, ServerConfig};
 use crate::broker::drivers::quorum::BrokerEndpoints;
 use crate::broker::error::StartError;
 use crate::os::{accept_unpaced, inherited_listener};
+use crate::types::{CollectMap as _, OrderBy as _};
 
 /// Returns the addresses that this node registers with the controller. A standalone node registers only a configured address. Without one,
 /// it advertises the address that each client connected to.
@@ -34,7 +35,7 @@ pub fn reachable(config: &ServerConfig, addresses: &[SocketAddr], internal: Opti
     let listeners: Vec<_> = config.listeners().into_iter().zip(addresses).map(endpoint).collect();
     BrokerEndpoints {
         advertised: listeners.first().map(|(_, address)| address.clone()),
-        listeners: listeners.into_iter().collect(),
+        listeners: listeners.into_iter().collect_map(),
         internal: Some(named.clone().unwrap_or_else(|| (host_of(internal), internal.port()))),
     }
 }
@@ -67,7 +68,7 @@ pub async fn bind(address_spec: &str, owned: &mut Vec<RawFd>) -> Result<(TcpList
 /// Binds a host name, preferring IPv4 as Kafka does. If `localhost` resolved to `::1`, clients of 127.0.0.1 could not connect.
 async fn bind_named(address_spec: &str) -> io::Result<TcpListener> {
     let mut addresses: Vec<SocketAddr> = lookup_host(address_spec).await?.collect();
-    addresses.sort_by_key(SocketAddr::is_ipv6);
+    addresses.order_by_key(SocketAddr::is_ipv6);
     TcpListener::bind(&addresses[..]).await
 }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
 use crate::access::Mechanism;
 use crate::client::{Effect, Target};
+use crate::types::{CollectMap as _, OrderBy as _};
 use crate::wire::api::k48_describe_client_quotas::{DescribeClientQuotasRequest, RequestComponent};
 use crate::wire::api::k49_alter_client_quotas::{AlterClientQuotasRequest, RequestEntity, RequestEntry, RequestOp};
 use crate::wire::api::k50_describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, RequestUser};
@@ -104,11 +105,11 @@ impl Admin {
         };
         let response = self.client.retry("DescribeClientQuotas", attempt).await?;
         let entries = response.entries.unwrap_or_default().into_iter().map(|entry| {
-            let owner = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect();
-            (owner, entry.values.into_iter().map(|value| (value.key, value.value)).collect())
+            let owner = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect_map();
+            (owner, entry.values.into_iter().map(|value| (value.key, value.value)).collect_map())
         });
         let mut entries: Vec<(QuotaOwner, BTreeMap<String, f64>)> = entries.collect();
-        entries.sort_by(|a, b| a.0.cmp(&b.0));
+        entries.order_by(|a, b| a.0.cmp(&b.0));
         Ok(entries)
     }
 

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use super::{Admin, ClientError, parse_partition};
 use crate::client::metadata::address;
 use crate::client::{ApiRanges, BrokerInfo, Cluster, ConnectionClass, Target, Topics};
-use crate::types::{BrokerId, TopicPartition};
+use crate::types::{BrokerId, OrderBy as _, TopicPartition};
 use crate::wire::api::Api;
 use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
 use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
@@ -71,7 +71,7 @@ impl Admin {
                     Some(BrokerInfo { id: BrokerId::new(b.broker_id)?, address: address(&b.host, b.port), rack: b.rack })
                 };
                 let mut brokers: Vec<BrokerInfo> = response.brokers.into_iter().filter_map(broker).collect();
-                brokers.sort_by_key(|broker| broker.id);
+                brokers.order_by_key(|broker| broker.id);
                 Ok(ClusterInfo { id: response.cluster_id, controller: BrokerId::new(response.controller_id), brokers })
             })
             .await
@@ -121,7 +121,7 @@ impl Admin {
                 }
             }
         }
-        dirs.sort_by(|a, b| (a.broker, &a.path).cmp(&(b.broker, &b.path)));
+        dirs.order_by(|a, b| (a.broker, &a.path).cmp(&(b.broker, &b.path)));
         Ok((dirs, failed))
     }
 }
@@ -139,7 +139,7 @@ fn log_dir(broker: BrokerId, result: crate::wire::api::k35_describe_log_dirs::Re
             partitions.push(PartitionSize { tp, bytes: partition.partition_size, lag: partition.offset_lag });
         }
     }
-    partitions.sort_by(|a, b| a.tp.cmp(&b.tp));
+    partitions.order_by(|a, b| a.tp.cmp(&b.tp));
     let non_negative = |bytes: i64| Some(bytes).filter(|bytes| *bytes >= 0);
     LogDirInfo {
         broker,

@@ -2,7 +2,7 @@
 
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
 use crate::client::Target;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, OrderBy as _};
 use crate::wire::api::k32_describe_configs::{DescribeConfigsRequest, RequestResource, ResponseConfig};
 use crate::wire::api::k44_incremental_alter_configs::{
     IncrementalAlterConfigsRequest, RequestConfig as AlterOnWire, RequestResource as AlterResource,
@@ -184,7 +184,7 @@ impl Admin {
             None => Err(ClientError::broker(resource.subject, ErrorCode::UnknownServerError, None)),
             Some(result) => ClientError::check(|| resource.subject, result.error_code, result.error_message).map(|()| {
                 let mut entries: Vec<ConfigEntry> = result.configs.into_iter().map(entry).collect();
-                entries.sort_by(|a, b| a.name.cmp(&b.name));
+                entries.order_by(|a, b| a.name.cmp(&b.name));
                 entries
             }),
         };

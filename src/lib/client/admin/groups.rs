@@ -8,7 +8,7 @@ use crate::client::consumer::protocol::{Subscription, decode_assignment};
 use crate::client::coordinator::is_coordinator_error;
 use crate::client::internal_topics::GROUPS_TOPIC;
 use crate::client::{Client, CoordinatorKey, Effect, Outcome, Target, concurrently};
-use crate::types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
+use crate::types::{BrokerId, LeaderEpoch, Offset, OrderBy as _, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition, RequestTopic as CommitTopic,
 };
@@ -346,7 +346,7 @@ impl Admin {
             target: Some(partitions(m.target_assignment.topic_partitions)),
         };
         let mut members: Vec<GroupMember> = described.members.into_iter().map(member).collect();
-        members.sort_by(|a, b| a.id.cmp(&b.id));
+        members.order_by(|a, b| a.id.cmp(&b.id));
         Ok(Some(GroupInfo {
             group: described.group_id,
             state: described.group_state,
@@ -512,7 +512,7 @@ fn group_info(described: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
         }
     };
     let mut members: Vec<GroupMember> = described.members.into_iter().map(member).collect();
-    members.sort_by(|a, b| a.id.cmp(&b.id));
+    members.order_by(|a, b| a.id.cmp(&b.id));
     GroupInfo {
         group: described.group_id,
         state: described.group_state,

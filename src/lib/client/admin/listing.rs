@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::super::{ClientError, PartitionInfo, Target, Topics, concurrently};
 use super::Admin;
-use crate::types::{BrokerId, TopicName, TopicPartition};
+use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
 use crate::wire::api::ApiRequest;
 use crate::wire::error::ErrorCode;
 
@@ -30,7 +30,7 @@ impl Coordinators {
             let tp = TopicPartition { topic: self.topic.clone(), partition: partition.index };
             Some((*partition.in_sync.iter().chain(&partition.replicas).next()?, ClientError::NoLeader { tp }))
         };
-        leaderless.rev().filter_map(unavailable).collect()
+        leaderless.rev().filter_map(unavailable).collect_map()
     }
 
     fn has_same_leaders(&self, other: &Coordinators) -> bool {

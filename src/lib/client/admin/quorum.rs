@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Admin, ClientError, ItemResults, accept_repeat, indexes_by_topic, parse_partition};
 use crate::client::connection::api_versions_request;
 use crate::client::{Effect, Outcome, Target, Topics};
-use crate::types::{BrokerId, TopicPartition, Uuid};
+use crate::types::{BrokerId, OrderBy as _, TopicPartition, Uuid};
 use crate::wire::api::k43_elect_leaders::{ElectLeadersRequest, RequestTopicPartition};
 use crate::wire::api::k55_describe_quorum::{
     DescribeQuorumRequest, RequestPartition, RequestTopic, ResponseCurrentVoter, ResponseObserver,
@@ -113,8 +113,8 @@ impl Admin {
             voters: p.current_voters.into_iter().filter_map(voter).collect(),
             observers: p.observers.into_iter().filter_map(observer).collect(),
         };
-        quorum.voters.sort_by_key(|voter| voter.id);
-        quorum.observers.sort_by_key(|observer| observer.id);
+        quorum.voters.order_by_key(|voter| voter.id);
+        quorum.observers.order_by_key(|observer| observer.id);
         Ok(quorum)
     }
 
@@ -157,7 +157,7 @@ impl Admin {
                 results.push((tp, checked));
             }
         }
-        results.sort_by(|(a, _), (b, _)| a.cmp(b));
+        results.order_by(|(a, _), (b, _)| a.cmp(b));
         Ok(results)
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Admin, ClientError, ItemResults, by_topic, indexes_by_topic};
 use crate::client::{Cluster, Effect, Target, Topics};
-use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{BrokerId, OrderBy as _, PartitionIndex, TopicName, TopicPartition};
 use crate::wire::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, RequestPartition as MovePartition, RequestTopic as MoveTopic,
 };
@@ -101,7 +101,7 @@ impl Admin {
             let Ok(name) = TopicName::new(&topic.name) else { continue };
             ongoing.extend(topic.partitions.into_iter().filter_map(|partition| reassignment(&name, partition)));
         }
-        ongoing.sort_by(|a, b| a.tp.cmp(&b.tp));
+        ongoing.order_by(|a, b| a.tp.cmp(&b.tp));
         Ok(ongoing)
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::groups::subject;
 use super::{Admin, ClientError, GroupInfo, GroupKind, GroupMember, ItemResults, by_topic, parse_partition};
 use crate::client::{CoordinatorKey, Effect, Target};
-use crate::types::{BrokerId, Offset, TopicName, TopicPartition};
+use crate::types::{BrokerId, Offset, OrderBy as _, TopicName, TopicPartition};
 use crate::wire::api::k77_share_group_describe::{ResponseMember, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use crate::wire::api::k90_describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup,
@@ -101,7 +101,7 @@ impl Admin {
         let Some(found) = response.groups.into_iter().find(|found| !is_missing(found.error_code)) else { return Ok(None) };
         ClientError::check(|| subject(group), found.error_code, found.error_message)?;
         let mut members: Vec<GroupMember> = found.members.into_iter().map(member).collect();
-        members.sort_by(|a, b| a.id.cmp(&b.id));
+        members.order_by(|a, b| a.id.cmp(&b.id));
         Ok(Some(GroupInfo {
             group: found.group_id,
             state: found.group_state,

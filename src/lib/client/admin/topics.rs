@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Admin, ClientError, ItemResults, accept_repeat, not_controller_in, write_unless};
 use crate::client::{Effect, Outcome, Target};
-use crate::types::{BrokerId, TopicId, TopicName, Uuid};
+use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, Uuid};
 use crate::wire::api::k19_create_topics::{
     CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic as CreateTopic, ResponseTopic as CreatedOnWire,
 };
@@ -53,7 +53,7 @@ impl Admin {
             topic.error_message =
                 Some("the topic already exists; an earlier attempt that got no final response may have created it".to_owned());
         }
-        let mut results: BTreeMap<String, CreatedOnWire> = response.topics.into_iter().map(|t| (t.name.clone(), t)).collect();
+        let mut results: BTreeMap<String, CreatedOnWire> = response.topics.into_iter().map(|t| (t.name.clone(), t)).collect_map();
         let each = topics.iter().map(|topic| (topic.name.clone(), created(&topic.name, results.remove(&topic.name))));
         Ok(each.collect())
     }

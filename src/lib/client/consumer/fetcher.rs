@@ -21,7 +21,7 @@ use super::{Event, Fetched, Position, millis};
 use crate::client::error::is_retriable;
 use crate::client::metadata::address;
 use crate::client::{Client, ClientError, ConnectionClass, ConsumerConfig, OffsetReset, Topics, backoff, exponential};
-use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, Uuid, limits};
+use crate::types::{BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, Uuid, limits};
 use crate::wire::api::k01_fetch::{FetchRequest, FetchResponse, ResponsePartition};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchView, split_batches};
@@ -439,7 +439,7 @@ impl Fetcher {
         node.failures = 0;
         let (mut has_advanced, mut batch_bytes) = (false, 0);
         let firsts = fetches.chunk_by(|(_, a), (_, b)| a.params.topic_id == b.params.topic_id).filter_map(<[_]>::first);
-        let names: BTreeMap<Uuid, TopicName> = firsts.map(|(tp, fetch)| (fetch.params.topic_id, tp.topic.clone())).collect();
+        let names: BTreeMap<Uuid, TopicName> = firsts.map(|(tp, fetch)| (fetch.params.topic_id, tp.topic.clone())).collect_map();
         let endpoints: Vec<(i32, String)> =
             response.node_endpoints.iter().map(|node| (node.node_id, address(&node.host, node.port))).collect();
         let mut included = BTreeSet::new();

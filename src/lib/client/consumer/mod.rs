@@ -28,7 +28,7 @@ pub(crate) use crate::wire::consumer_protocol as protocol;
 
 use super::admin::Membership;
 use super::{Client, ClientError, Cluster, CommittedOffset, ErrorCode, GroupMetadata, OffsetSpec};
-use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs};
+use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs};
 use fetcher::Fetcher;
 use group::Subscribed;
 use state::Shared;
@@ -240,7 +240,7 @@ impl Consumer {
     /// This method is cancel safe. The assignment changes only when it completes successfully.
     pub async fn assign(&mut self, partitions: &[(TopicPartition, Position)]) -> Result<(), ClientError> {
         self.check(partitions.iter().map(|(tp, _)| tp)).await?;
-        self.shared.state().replace(&partitions.iter().cloned().collect());
+        self.shared.state().replace(&partitions.iter().cloned().collect_map());
         self.shared.wake_fetcher.notify_one();
         Ok(())
     }
@@ -252,7 +252,7 @@ impl Consumer {
         self.check(ranges.keys()).await?;
         // The ends are set under the same lock, so that the fetcher cannot pass one before it knows of it.
         let mut state = self.shared.state();
-        state.replace(&ranges.iter().map(|(tp, range)| (tp.clone(), Position::At(range.start))).collect());
+        state.replace(&ranges.iter().map(|(tp, range)| (tp.clone(), Position::At(range.start))).collect_map());
         for (assigned, range) in state.partitions.values_mut().zip(ranges.values()) {
             (assigned.range_end, assigned.paused) = (Some(range.end), false);
         }

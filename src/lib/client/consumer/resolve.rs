@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use super::Position;
 use super::state::Shared;
 use crate::client::{Admin, Client, ClientError, Isolation, OffsetReset, OffsetSpec};
-use crate::types::{LeaderEpoch, Offset, TopicPartition, WallMs};
+use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicPartition, WallMs};
 
 /// An offset and, if it was committed with one, the epoch of the preceding record.
 pub(super) type ResolvedOffset = (Offset, Option<LeaderEpoch>);
@@ -81,8 +81,8 @@ async fn list_by_time(admin: &Admin, mut request: Vec<(TopicPartition, OffsetSpe
 
 async fn list(admin: &Admin, isolation: Isolation, request: &[(TopicPartition, OffsetSpec)]) -> Listed {
     match admin.list_offsets(request, isolation).await {
-        Ok(results) => results.into_iter().map(|(tp, response)| (tp, response.map(|listed| listed.offset))).collect(),
-        Err(error) => request.iter().map(|(tp, _)| (tp.clone(), Err(error.duplicate()))).collect(),
+        Ok(results) => results.into_iter().map(|(tp, response)| (tp, response.map(|listed| listed.offset))).collect_map(),
+        Err(error) => request.iter().map(|(tp, _)| (tp.clone(), Err(error.duplicate()))).collect_map(),
     }
 }
 

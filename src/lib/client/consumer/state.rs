@@ -13,7 +13,7 @@ use super::fetch_session::FetchParams;
 use super::{Event, Fetched, Position};
 use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, FailedAttempt, lock};
-use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, limits};
+use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, limits};
 
 #[derive(Debug)]
 pub(super) struct Shared {
@@ -348,7 +348,7 @@ impl State {
             let is_unreported = self.events.iter().any(|event| matches!(event, Event::Remade(tps) if tps.contains(tp)));
             if is_unreported { before } else { last.or_else(|| cluster.topic_id(&tp.topic)) }
         };
-        tps.filter_map(|tp| Some((tp.clone(), id_of(tp)?))).collect()
+        tps.filter_map(|tp| Some((tp.clone(), id_of(tp)?))).collect_map()
     }
 
     pub(super) fn remove(&mut self, partitions: &BTreeSet<TopicPartition>) {

@@ -9,7 +9,7 @@ use super::sender::{AfterFailure, IdentityState, Sender};
 use crate::client::error::is_retriable;
 use crate::client::metadata::address;
 use crate::client::{ClientError, lock};
-use crate::types::{Offset, TopicPartition, WallMs};
+use crate::types::{CollectMap as _, Offset, TopicPartition, WallMs};
 use crate::wire::api::k00_produce::{ProduceResponse, ResponsePartitionResponse};
 use crate::wire::error::ErrorCode;
 
@@ -185,7 +185,7 @@ impl Sender {
     /// Fails the records that the broker named, with its message, and resends the others.
     fn fail_rejected(&mut self, tp: &TopicPartition, batch: Batch, partition: &ResponsePartitionResponse) {
         let rejected: BTreeMap<i32, Option<String>> =
-            partition.record_errors.iter().map(|error| (error.batch_index, error.batch_index_error_message.clone())).collect();
+            partition.record_errors.iter().map(|error| (error.batch_index, error.batch_index_error_message.clone())).collect_map();
         let message = rejected.values().flatten().next().cloned().or_else(|| partition.error_message.clone());
         let from = batch.sequence;
         let mut parts = batch.split(&self.accumulator, self.current_identity(), |nth| !rejected.contains_key(&nth));

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use super::{Effect, Target};
 use crate::client::{Client, ClientError, Cluster, ErrorCode, Topics, backoff};
-use crate::types::{BrokerId, TopicName, TopicPartition};
+use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
 use crate::wire::api::ApiRequest;
 
 type PartitionResults<T> = Vec<(TopicPartition, Result<T, ClientError>)>;
@@ -45,7 +45,7 @@ impl Client {
         build: impl Fn(&[(TopicPartition, P)]) -> R,
         parse: impl Fn(R::Response) -> PartitionResults<T>,
     ) -> Result<PartitionResults<T>, ClientError> {
-        let params: BTreeMap<TopicPartition, P> = items.iter().cloned().collect();
+        let params: BTreeMap<TopicPartition, P> = items.iter().cloned().collect_map();
         let mut routing = Routing::new(self, effect, timeout, params.keys().cloned().collect());
         let mut results = BTreeMap::new();
         loop {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{LoginMechanism, SecurityConfig};
 use crate::access::{Password, SaslMechanism, jaas_options};
+use crate::types::CollectMap as _;
 
 /// Each property with its equivalent options of an `OAuthBearerLoginModule`. The options that start with `oauth.` are Strimzi's.
 const OAUTH_OPTIONS: [(&str, &[&str]); 7] = [
@@ -22,8 +23,10 @@ const OAUTH_OPTIONS: [(&str, &[&str]); 7] = [
 /// property.
 pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
     let options = jaas_options(jaas).filter(|options| jaas.contains("OAuthBearerLoginModule") && !options.contains_key("username"))?;
-    let mut properties: BTreeMap<&str, String> =
-        OAUTH_OPTIONS.iter().filter_map(|(key, names)| Some((*key, names.iter().find_map(|name| options.get(name))?.clone()))).collect();
+    let mut properties: BTreeMap<&str, String> = OAUTH_OPTIONS
+        .iter()
+        .filter_map(|(key, names)| Some((*key, names.iter().find_map(|name| options.get(name))?.clone())))
+        .collect_map();
     // A module that sets any part of the identity replaces all of it.
     let identity = ["sasl.oauthbearer.client.id", "sasl.oauthbearer.client.secret", "sasl.password", "sasl.username"];
     if identity.iter().any(|key| properties.contains_key(key)) {

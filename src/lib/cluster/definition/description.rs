@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::ClusterError;
 use crate::config::yaml::Scalar;
 use crate::config::{self, Scope};
-use crate::types::{BrokerId, TopicName};
+use crate::types::{BrokerId, OrderBy as _, TopicName};
 
 /// The maximum number of nodes in a local cluster.
 pub const NODES_MAX: usize = 64;
@@ -178,7 +178,7 @@ impl<'de> Visitor<'de> for NodesVisitor {
             }
             nodes.push(node);
         }
-        nodes.sort_by_key(|node| node.id);
+        nodes.order_by_key(|node| node.id);
         match nodes.len() {
             1..=NODES_MAX => Ok(nodes),
             count => Err(A::Error::invalid_length(count, &self)),

@@ -11,6 +11,7 @@ use crate::cluster::security::credentials::{BROKER_KEYSTORE, JWKS};
 use crate::cluster::security::issuer;
 use crate::cluster::system::spawn;
 use crate::cluster::{ClusterError, ClusterState, NodeState, Service};
+use crate::types::CollectMap as _;
 
 pub(in crate::cluster) const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
@@ -159,7 +160,7 @@ impl Options {
             configs.push(("advertised.listeners", format!("EXPOSED://{host}:{}", node.exposed_port.unwrap_or(0))));
             configs.push((PROTOCOL_MAP, format!("EXPOSED:{protocol}")));
         }
-        configs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+        configs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect_map()
     }
 }
 

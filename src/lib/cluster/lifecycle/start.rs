@@ -18,8 +18,8 @@ use crate::cluster::system::ports::{self, BoundPort, HOST, PortError};
 use crate::cluster::system::process::{self, Process};
 use crate::cluster::system::spawn::{self, SpawnParams};
 use crate::cluster::{ClusterError, ClusterState, NodeState, State, Topic};
-use crate::types::BrokerId;
 use crate::types::files::META;
+use crate::types::{BrokerId, OrderBy as _};
 
 /// How long nodes may take to acknowledge the test record of the readiness probe, not counting log recovery.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -138,7 +138,7 @@ pub async fn start(
         node.process = Some(process.clone());
         started.push(StartedNode { id, address, process, data: node.data.clone(), log: node.log.clone(), log_from });
     }
-    started.sort_by_key(|started| started.id);
+    started.order_by_key(|started| started.id);
     home.write(state)?;
     Ok(started)
 }

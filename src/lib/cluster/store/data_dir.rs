@@ -8,8 +8,8 @@ use crate::cluster::ClusterError;
 use crate::cluster::store::home::io_error_at;
 use crate::cluster::system::process::Process;
 use crate::os::{make_private, remove_tree};
-use crate::types::TopicPartition;
 use crate::types::files::{self, LOCK, META, OPENING};
+use crate::types::{OrderBy as _, TopicPartition};
 
 /// Whether the directory contains unrelated files and none that a node wrote.
 pub fn is_foreign(data: &Path) -> bool {
@@ -100,7 +100,7 @@ pub fn remove(data: &Path) -> Result<(), ClusterError> {
 fn remove_node_files(data: &Path) -> io::Result<()> {
     let mut entries = fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()?;
     // Remove the meta file last, so that a retry after an interruption still recognizes the directory.
-    entries.sort_by_key(|entry| entry.file_name() == META);
+    entries.order_by_key(|entry| entry.file_name() == META);
     for entry in entries {
         let (path, is_dir) = (entry.path(), entry.file_type()?.is_dir());
         let Ok(name) = entry.file_name().into_string() else { continue };

@@ -31,6 +31,7 @@ use crate::cluster::security::credentials;
 use crate::cluster::system::spawn;
 use crate::cluster::{ClusterError, ClusterState, NodeState, Options, Service};
 use crate::os::{check_not_planted, make_private, replace_file};
+use crate::types::OrderBy as _;
 
 /// The environment variable that selects a cluster by name or by the path of its directory. `klog cluster run` sets it for its command.
 pub const VARIABLE: &str = "KLOG_CLUSTER";
@@ -410,7 +411,7 @@ impl Home {
         let had_options = self.has_options();
         names.retain(|name| is_cluster_file(name) || had_options && credentials::is_generated(name.trim_end_matches(".tmp")));
         // Remove the lock file last, so that waiting commands do not see a half-removed cluster.
-        names.sort_by_key(|name| name == LOCK);
+        names.order_by_key(|name| name == LOCK);
         names.iter().try_for_each(|name| self.remove_file(name))?;
         let is_link_to_empty_dir = self.dir.is_symlink() && fs::read_dir(&self.dir).is_ok_and(|mut left| left.next().is_none());
         match if is_link_to_empty_dir { fs::remove_file(&self.dir) } else { fs::remove_dir(&self.dir) } {

@@ -12,21 +12,21 @@ use crate::cluster::definition::options::MECHANISMS;
 use crate::cluster::system::process::Process;
 use crate::cluster::system::{ports, spawn};
 use crate::cluster::{ClusterState, NodeState};
-use crate::types::BrokerId;
 use crate::types::files::META;
+use crate::types::{BrokerId, CollectMap as _, OrderBy as _};
 
 /// Builds the state from the running nodes, and adds a stopped node for each other data directory. Returns `None` if no node is running.
 pub fn from_running(home: &Home) -> Option<ClusterState> {
     let running = spawn::running_nodes_of(home.folder());
     let mut nodes: Vec<NodeState> = running.iter().filter_map(|(pid, args)| node(home, *pid, args)).collect();
     let dir = nodes.first()?.data.parent()?.to_owned();
-    let peers: BTreeMap<i32, &str> = running.iter().flat_map(|(_, args)| peers_in(args)).collect();
+    let peers: BTreeMap<i32, &str> = running.iter().flat_map(|(_, args)| peers_in(args)).collect_map();
     for id in node_ids_in(&dir) {
         if nodes.iter().all(|node| node.id() != id) {
             nodes.push(stopped_node(home, &dir, id, peers.get(&id.get()).copied()));
         }
     }
-    nodes.sort_by_key(NodeState::id);
+    nodes.order_by_key(NodeState::id);
     let mut state = ClusterState::new(home.name(), nodes);
     state.last_id = peers.keys().next_back().copied().unwrap_or(0);
     state.options = home.options().unwrap_or_default();
@@ -91,7 +91,7 @@ fn peers_in(args: &[String]) -> impl Iterator<Item = (i32, &str)> {
 /// Returns the configs in a node's `--set` arguments. The last value of a key wins.
 pub fn settings_in(args: &[String]) -> BTreeMap<String, String> {
     let settings = args.windows(2).filter(|pair| pair[0] == "--set").filter_map(|pair| pair[1].split_once('='));
-    settings.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+    settings.map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map()
 }
 
 /// Builds the state from the data directories alone.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::system::ports::HOST;
 use crate::cluster::system::process::{Process, ProcessState};
 use crate::cluster::{ClusterError, Options, Topic};
-use crate::types::BrokerId;
+use crate::types::{BrokerId, OrderBy as _};
 
 /// The format version of the file. Any other version is rejected.
 const VERSION: u32 = 1;
@@ -306,7 +306,7 @@ impl ClusterState {
     /// Nodes with the most blocked links come first, because they are most likely the ones that the user isolated.
     pub fn apart(&self) -> Vec<BrokerId> {
         let mut isolated: Vec<BrokerId> = self.ids().into_iter().filter(|id| self.has_cut(*id) && !self.reaches_majority(*id)).collect();
-        isolated.sort_by_key(|id| self.cuts.iter().filter(|(one, other)| *one != id.get() && *other != id.get()).count());
+        isolated.order_by_key(|id| self.cuts.iter().filter(|(one, other)| *one != id.get() && *other != id.get()).count());
         isolated
     }
 

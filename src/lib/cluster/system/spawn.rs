@@ -23,6 +23,7 @@ use crate::cluster::security::credentials;
 use crate::cluster::{ClusterError, ClusterState, Home, NodeState, VARIABLE};
 use crate::config::{self, Key};
 pub use crate::fault::NODE_OF;
+use crate::types::CollectMap as _;
 
 /// The variable that passes the cluster secret to a node.
 const SECRET: &str = "KLOG_CLUSTER_SECRET";
@@ -54,7 +55,7 @@ pub struct SpawnParams<'a> {
 /// Spawns a node and passes it `sockets`. Our copies are closed, so that its ports refuse connections as soon as it exits.
 pub fn spawn(params: &SpawnParams<'_>, state: &ClusterState, node: &NodeState, sockets: Vec<BoundPort>) -> Result<Process, ClusterError> {
     // Secrets go in the environment, because any user can read a command line.
-    let mut environment = with_markers(std::env::vars_os().collect(), NODE_OF, params.home, state);
+    let mut environment = with_markers(std::env::vars_os().collect_map(), NODE_OF, params.home, state);
     environment.insert(SECRET.into(), params.secret.into());
     let mut args = arguments(state, node);
     if state.options.sasl.is_some() {
@@ -168,7 +169,7 @@ fn with_markers(mut environment: Variables, marker: &str, home: &Path, state: &C
 pub fn client_environment(home: &Home) -> Variables {
     let inherited = std::env::vars_os()
         .filter(|(name, _)| name == "KLOG_LOG" || name == "KLOG_CONSOLE_TOKEN" || !name.as_bytes().starts_with(b"KLOG_"));
-    inherited.chain([VARIABLE, "XDG_CONFIG_HOME"].map(|name| (name.into(), home.folder().into()))).collect()
+    inherited.chain([VARIABLE, "XDG_CONFIG_HOME"].map(|name| (name.into(), home.folder().into()))).collect_map()
 }
 
 fn c_strings<'a>(args: impl Iterator<Item = &'a OsStr>) -> io::Result<Vec<CString>> {

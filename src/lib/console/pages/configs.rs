@@ -11,11 +11,12 @@ use crate::console::request::PageRequest;
 use crate::console::{render, table, topology};
 use crate::toolkit::topic_config::{DESCRIBE_TIMEOUT, is_set_by, lowers_retention, may_retain_less, policy_of, value_after};
 use crate::types::BrokerId;
+use crate::types::OrderBy as _;
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     let (mut entries, mut context) = fetch(request).await?;
     entries.retain(|entry| request.filter_matches(&entry.name));
-    entries.sort_by_key(|entry| (!is_override(request, entry), entry.source == ConfigSource::Default && !request.has("topic")));
+    entries.order_by_key(|entry| (!is_override(request, entry), entry.source == ConfigSource::Default && !request.has("topic")));
     context["configs"] = json!(table::sorted(request, entries.iter().map(|entry| describe(request, entry)).collect()));
     render::page(request, "configs", context)
 }

@@ -21,7 +21,7 @@ use crate::toolkit::format::csv_output::CsvWriter;
 use crate::toolkit::format::jsonl;
 use crate::toolkit::format::record::RecordView;
 use crate::toolkit::range_reader::Ranges;
-use crate::types::Offset;
+use crate::types::{CollectMap as _, Offset};
 
 const PAGE_LEN: usize = 50;
 /// A search stops at the first complete round of windows after this time, and offers to continue.
@@ -76,7 +76,7 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
                 (Order::OldestFirst, Some(after)) => (index, start.max(*after)..end),
             }
         });
-        let mut merge = Merge::<Row>::new(unread.collect(), PAGE_LEN, query.order);
+        let mut merge = Merge::<Row>::new(unread.collect_map(), PAGE_LEN, query.order);
         let (started, total, mut wanted) = (Instant::now(), merge.unread_count(), PAGE_LEN);
         loop {
             let rows: Vec<Value> = std::iter::from_fn(|| merge.pop()).take(wanted).map(|row| row.json(query.formats)).collect();
@@ -109,7 +109,7 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
 fn read_windows(scanner: &mut Scanner<'_>, merge: &mut Merge<Row>, ranges: &Ranges) -> Result<()> {
     let (started, windows) = (Instant::now(), merge.windows());
     let offsets = |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
-    let ranges = ranges.keys().filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?))).collect();
+    let ranges = ranges.keys().filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?))).collect_map();
     let timestamps = scanner.read(ranges, &mut |view, _, results| {
         merge.push(view.partition, view.offset, view.timestamp, Row::of(view, results));
         Ok(())

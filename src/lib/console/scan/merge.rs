@@ -8,6 +8,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
+use crate::types::CollectMap as _;
+
 /// Bounds the rows that are buffered for all partitions together. Each partition may buffer at least one.
 const BUFFERED_ROWS_MAX: usize = 4096;
 /// Bounds the offsets of one round of windows, so that progress is reported regularly.
@@ -73,7 +75,7 @@ impl<T> Merge<T> {
         let partition = |unread| Partition { unread, window_len, frontier: i64::MAX, rows: VecDeque::new(), overflowed: false };
         Merge {
             order,
-            partitions: ranges.into_iter().map(|(index, range)| (index, partition(order.range(&range)))).collect(),
+            partitions: ranges.into_iter().map(|(index, range)| (index, partition(order.range(&range)))).collect_map(),
             rows_per_partition,
         }
     }
@@ -83,7 +85,7 @@ impl<T> Merge<T> {
         let newest = self.partitions.values().filter_map(Partition::newest).max();
         let blocking = self.partitions.iter().filter(|(_, partition)| partition.needs_read() && Some(partition.frontier) > newest);
         let window = |Partition { unread, window_len, .. }: &Partition<T>| unread.start.max(unread.end - window_len)..unread.end;
-        blocking.map(|(index, partition)| (*index, self.order.range(&window(partition)))).collect()
+        blocking.map(|(index, partition)| (*index, self.order.range(&window(partition)))).collect_map()
     }
 
     /// Adds a match of the current window, in offset order.

@@ -15,7 +15,7 @@ use crate::toolkit::format::time::now_ms;
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::range_reader::Ranges;
 use crate::toolkit::time_range::{self, TimeFilter};
-use crate::types::TopicName;
+use crate::types::{CollectMap as _, TopicName};
 
 /// The parameters that select records, without the cursor.
 pub const SELECTION: &[&str] = &["in", "q", "partition", "from", "to", "order", "key_format", "value_format", "raw"];
@@ -133,7 +133,7 @@ impl RecordQuery {
             OffsetExpr::Time(_) => watermarks.end_offsets().collect(),
             to => offsets::resolve(&admin, to, &watermarks).await?,
         };
-        let ranges = starts.into_iter().zip(ends).map(|((tp, start), (_, end))| (tp, start..end)).collect();
+        let ranges = starts.into_iter().zip(ends).map(|((tp, start), (_, end))| (tp, start..end)).collect_map();
         Ok((ranges, watermarks.failed.pop().map(|(_, error)| error)))
     }
 

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::rc::Rc;
 
 use super::super::cluster::TopicIdPartition;
-use crate::types::{PartitionIndex, TopicId};
+use crate::types::{CollectMap as _, OrderBy as _, PartitionIndex, TopicId};
 
 /// A strategy for distributing partitions among the members of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,7 +61,7 @@ fn quota(partitions_count: usize, count: usize) -> (usize, usize) {
 
 fn range(topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_>]) -> Vec<BTreeSet<TopicIdPartition>> {
     let mut order: Vec<usize> = (0..members.len()).collect();
-    order.sort_by_key(|at| members[*at].name);
+    order.order_by_key(|at| members[*at].name);
     let mut assignments = vec![BTreeSet::new(); members.len()];
     for (topic, count) in topics {
         let subscribers: Vec<usize> = order.iter().copied().filter(|at| members[*at].topics.contains(topic)).collect();
@@ -126,10 +126,10 @@ fn uniform(topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_>]) -> Vec<B
         .keys()
         .map(|topic| (*topic, (0..members.len()).filter(|at| members[*at].topics.contains(topic)).collect::<Vec<_>>()))
         .filter(|(_, subscribers)| !subscribers.is_empty())
-        .collect();
+        .collect_map();
     // Start with the topics that have the fewest subscribers, because the others leave more freedom to balance.
     let mut order: Vec<(&TopicId, &Vec<usize>)> = subscribers.iter().collect();
-    order.sort_by_key(|(topic, subscribers)| (subscribers.len(), **topic));
+    order.order_by_key(|(topic, subscribers)| (subscribers.len(), **topic));
     let least = |assignments: &[BTreeSet<TopicIdPartition>], subscribers: &[usize]| {
         subscribers.iter().copied().min_by_key(|at| assignments[*at].len())
     };

@@ -23,7 +23,7 @@ use super::assign::Assignor;
 use super::member::{Consumer, OwnedPartitions, State};
 use super::record::{ClassicRecord, ConsumerRecord};
 use super::{ConsumerGroup, RecordKey, member_tombstones, session_timeout_ms};
-use crate::types::{PartitionIndex, TopicPartition};
+use crate::types::{CollectMap as _, PartitionIndex, TopicPartition};
 use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment, has_user_data};
 
 /// The client-side assignors whose user data can be dropped, because their members need only their partitions.
@@ -153,7 +153,7 @@ impl Group {
         let mut consumer = Consumer::new(member.id.clone(), metadata);
         consumer.current.epoch = self.generation;
         consumer.current.previous_epoch = self.generation;
-        consumer.current.assigned = to_ids(assigned, cluster).into_iter().map(|tp| (tp, self.generation)).collect();
+        consumer.current.assigned = to_ids(assigned, cluster).into_iter().map(|tp| (tp, self.generation)).collect_map();
         Some((consumer, to_ids(subscription.owned, cluster)))
     }
 

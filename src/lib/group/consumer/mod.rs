@@ -25,7 +25,7 @@ use super::event::{AppendId, CommitOffsets, Expulsion, Generation, GroupError, G
 use super::record::Record;
 use super::state::{Group, Phase};
 use super::timers::Timer;
-use crate::types::{GroupId, Tick, TopicId, TopicName, WallMs};
+use crate::types::{CollectMap as _, GroupId, Tick, TopicId, TopicName, WallMs};
 
 pub use assign::Assignor;
 pub use classic::MigrationPolicy;
@@ -246,7 +246,7 @@ impl ConsumerGroup {
     fn assign(&mut self, group: &GroupId, cx: &mut StepContext<'_>, records: &mut Vec<Record>) {
         cx.timers.disarm(group, Timer::Assign, &mut self.assign_timer);
         let assignor = self.assignor(&cx.config.assignors);
-        let topics: BTreeMap<TopicId, i32> = self.subscriptions.all().filter_map(|name| cx.cluster.topic(name)).collect();
+        let topics: BTreeMap<TopicId, i32> = self.subscriptions.all().filter_map(|name| cx.cluster.topic(name)).collect_map();
         // Resolve each distinct subscription once, because hundreds of members may subscribe to the same thousands of topics.
         let mut resolved = BTreeMap::new();
         let specs = self.members.values().map(|member| {

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
 use siphasher::sip128::SipHasher13;
 
 use crate::log::AbortedTxn;
-use crate::types::WallMs;
+use crate::types::{CollectMap as _, WallMs};
 use crate::wire::records::{
     Attributes, BatchBuilder, BatchHeader, BatchMut, BatchOptions, BatchView, Compression, DecompressedBatch, Header, ProducerStamp,
     RecordError, TimestampType,
@@ -118,7 +118,7 @@ pub struct AbortedRanges {
 impl AbortedRanges {
     /// Indexes the given transactions.
     pub fn new(aborted: &[AbortedTxn]) -> AbortedRanges {
-        AbortedRanges { ranges: aborted.iter().map(|txn| ((txn.producer_id, txn.first), txn.last)).collect() }
+        AbortedRanges { ranges: aborted.iter().map(|txn| ((txn.producer_id, txn.first), txn.last)).collect_map() }
     }
 
     fn contains_batch(&self, batch: &BatchHeader) -> bool {

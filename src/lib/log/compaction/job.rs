@@ -31,7 +31,7 @@ use crate::log::segment::reader::BatchReader;
 use crate::log::segment::{FileKind, Segment, may_open_another};
 use crate::log::{AbortedTxn, Log, LogConfig, LogError, ReadError};
 use crate::os::{LogFile, remove_tree, sync_folder};
-use crate::types::{Offset, WallMs};
+use crate::types::{CollectMap as _, Offset, WallMs};
 use crate::wire::records::{BatchView, split_batches};
 
 /// The subdirectory in which replacement segments are written.
@@ -453,7 +453,7 @@ impl Log {
             Some(batch) => LastOfProducer::Records { last: batch.last.get() },
             None => LastOfProducer::Marker { epoch: producer.epoch },
         };
-        let last_of_producers = self.producers.entries.iter().map(|(id, producer)| (*id, last_of(producer))).collect();
+        let last_of_producers = self.producers.entries.iter().map(|(id, producer)| (*id, last_of(producer))).collect_map();
         let rules = CleanRules {
             now,
             delete_retention_ms: topic.delete_retention_ms,

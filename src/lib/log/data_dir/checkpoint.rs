@@ -12,7 +12,7 @@ use crc_fast::crc32_iscsi as crc32c;
 use super::io_at;
 use crate::log::error::check_version;
 use crate::log::{Checkpoint, FolderError, Offsets};
-use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{CollectMap as _, Offset, PartitionIndex, TopicName, TopicPartition};
 
 const CHECKSUM_ENTRY: &str = "klog:crc32c 0 ";
 
@@ -35,7 +35,7 @@ fn parse(text: &str) -> Option<Offsets> {
     }
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let (version, count) = (lines.next()?, lines.next()?.parse::<usize>().ok()?);
-    (version == "0" && lines.clone().count() == count).then(|| lines.filter_map(parse_entry).collect())
+    (version == "0" && lines.clone().count() == count).then(|| lines.filter_map(parse_entry).collect_map())
 }
 
 fn parse_entry(line: &str) -> Option<(TopicPartition, Offset)> {

@@ -20,7 +20,7 @@ use crate::os::{
     LockFile, ReadMap, boot_id, even_if_full, make_private, mount_id, read_optional, replace_file, sync_all, sync_folder, write_file,
 };
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
-use crate::types::{BrokerId, Offset, TopicId, TopicPartition, Uuid};
+use crate::types::{BrokerId, CollectMap as _, Offset, OrderBy as _, TopicId, TopicPartition, Uuid};
 
 /// One offset per partition, as stored in a checkpoint file.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -270,7 +270,7 @@ impl DataFolder {
                 found.push(FoundPartition { topic_id, tp, folder: dir });
             }
         }
-        found.sort_by(|a, b| a.tp.cmp(&b.tp));
+        found.order_by(|a, b| a.tp.cmp(&b.tp));
         Ok(found)
     }
 
@@ -323,7 +323,7 @@ impl DataFolder {
         // A partition directory may be a symlink to another disk, or a mount point.
         let inner =
             fs::read_dir(&self.path).into_iter().flatten().flatten().map(|entry| entry.path()).filter(|path| partition_of(path).is_some());
-        let mut devices: BTreeMap<u64, PathBuf> = inner.filter_map(|path| Some((identity_of(&path).ok()?.0, path))).collect();
+        let mut devices: BTreeMap<u64, PathBuf> = inner.filter_map(|path| Some((identity_of(&path).ok()?.0, path))).collect_map();
         devices.insert(self.identity.0, self.path.clone());
         devices.values().try_for_each(|path| sync_all(path).inspect_err(|_| self.distrust()).map_err(io_at(path)))
     }

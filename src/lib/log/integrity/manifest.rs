@@ -28,7 +28,7 @@ use crate::log::maintenance::truncate::TruncationState;
 use crate::log::segment::MaxTimestamp;
 use crate::log::{Log, LogError, Shutdown, partition_of};
 use crate::os::{is_disk_full, read_optional, write_file};
-use crate::types::{LeaderEpoch, Offset, TopicId};
+use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicId};
 
 /// The file's name in a partition directory. Apache Kafka ignores it.
 pub(crate) const MANIFEST: &str = "klog-manifest";
@@ -243,7 +243,7 @@ impl Log {
             dense_from: self.integrity.dense_from,
             epochs_from: self.integrity.epochs_from,
             epochs: self.epochs.clone(),
-            segments: entries.collect(),
+            segments: entries.collect_map(),
         }
     }
 

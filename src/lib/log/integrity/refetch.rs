@@ -15,7 +15,7 @@ use super::health::Run;
 use super::repair::{OldSegment, RepairError, RepairJob};
 use crate::log::segment::FileKind;
 use crate::os::LogFile;
-use crate::types::Offset;
+use crate::types::{Offset, OrderBy as _};
 use crate::wire::records::{MAGIC_AT, PREFIX_LEN, split_batches};
 
 /// Another replica's response to a read for repair.
@@ -141,7 +141,7 @@ impl<'a, 'b> Refetcher<'a, 'b> {
     fn fetch(&mut self, old: &OldSegment, from: Offset) -> io::Result<Option<Supply>> {
         let (first, count, mut after_gap) = (self.current.filter(|i| self.peers[*i].is_in_sync).unwrap_or(0), self.peers.len(), Vec::new());
         let mut order: Vec<usize> = (0..count).map(|i| (first + i) % count).collect();
-        order.sort_by_key(|i| !self.peers[*i].is_in_sync);
+        order.order_by_key(|i| !self.peers[*i].is_in_sync);
         for i in order {
             if self.job.is_whole_log && !self.peers[i].is_in_sync && self.peers.iter().any(|peer| peer.is_in_sync && peer.is_unavailable) {
                 break;

@@ -26,7 +26,7 @@ use crate::log::segment::reader::BatchReader;
 use crate::log::segment::{FileKind, Segment};
 use crate::log::{Log, LogError};
 use crate::os::{LogFile, disk_space, remove_tree, sync_folder};
-use crate::types::{Offset, WallMs};
+use crate::types::{Offset, OrderBy as _, WallMs};
 use crate::wire::records::BatchView;
 
 /// The directory in which replacements are built.
@@ -145,7 +145,7 @@ impl RepairJob {
         }
         sync_folder(&work)?;
         // Damaged segments are swapped last, so that an interrupted swap is repeated as a whole.
-        output.segments.sort_by_key(|new| new.damaged_file == Some(FileKind::Log));
+        output.segments.order_by_key(|new| new.damaged_file == Some(FileKind::Log));
         Ok(output)
     }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::log::append::marker_of;
 use crate::log::segment::FileKind;
 use crate::log::segment::index::{AbortedTxn, OffsetEntry, TimeEntry, checksum_of, read_entries};
-use crate::types::Offset;
+use crate::types::{CollectMap as _, Offset};
 use crate::wire::records::{BatchView, ControlType};
 
 /// The expected properties of the indexes.
@@ -67,7 +67,7 @@ impl IndexChecker {
             offsets_seen: 0,
             times: times.iter().map(TimeEntry::from_bytes).collect(),
             times_seen: 0,
-            aborted: aborted.iter().map(AbortedTxn::from_bytes).map(|txn| (txn.last, txn)).collect(),
+            aborted: aborted.iter().map(AbortedTxn::from_bytes).map(|txn| (txn.last, txn)).collect_map(),
             open: BTreeMap::new(),
             markers: BTreeMap::new(),
             max_timestamp: -1,

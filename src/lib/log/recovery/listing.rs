@@ -15,8 +15,8 @@ use crate::log::maintenance::removal::remove_segment;
 use crate::log::segment::{FileKind, FileLens};
 use crate::log::{LogError, Shutdown};
 use crate::os::{LogFile, remove_tree, sync_folder};
-use crate::types::Offset;
 use crate::types::files::{self, LEADER_EPOCHS, PARTITION_METADATA, SPARE};
+use crate::types::{CollectMap as _, Offset};
 use crate::wire::records::{BatchHeader, HEADER_LEN};
 
 /// The extension of a segment that Apache Kafka's compaction was swapping in. The segments that it replaces may already be deleted.
@@ -127,7 +127,7 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
             _ => (),
         }
     }
-    listing.logless = listing.segments.extract_if(.., |base, _| !FileKind::Log.path(dir, *base).exists()).collect();
+    listing.logless = listing.segments.extract_if(.., |base, _| !FileKind::Log.path(dir, *base).exists()).collect_map();
     Ok(listing)
 }
 

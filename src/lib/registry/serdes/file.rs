@@ -11,6 +11,7 @@ use super::payload::PayloadCodec;
 use super::{SerdeError, imports, split_message};
 use crate::registry::{Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion, relative_to};
 use crate::schema::{ResolvedReference, Schema, SchemaType};
+use crate::types::CollectMap as _;
 
 const FILE_BYTES_MAX: usize = 16 << 20;
 const IMPORT_DEPTH_MAX: usize = 100;
@@ -104,7 +105,7 @@ impl SchemaFile {
     }
 
     fn with_references(&self, registry: &RegistryClient, parent: &str, may_register: bool) -> Result<SchemaText, SerdeError> {
-        let mut known: BTreeMap<_, _> = self.provided.iter().map(|reference| (reference.name.clone(), reference.clone())).collect();
+        let mut known = self.provided.iter().map(|reference| (reference.name.clone(), reference.clone())).collect_map();
         let text_of = |file: &SourceFile, known: &BTreeMap<String, Reference>| SchemaText {
             schema_type: self.schema_type,
             schema: file.text.clone(),

@@ -30,7 +30,7 @@ use self::routes::AccessPolicy;
 use self::store::Store;
 use crate::client::{Acks, Client, ClientConfig, ClientError, Diagnostics, ErrorCode, Isolation, NewTopic, OffsetReset, Password};
 use crate::http::ServerTls;
-use crate::types::{Offset, TopicName};
+use crate::types::{CollectMap as _, Offset, TopicName};
 
 /// Keeps one attempt short enough for a write to be retried within its own timeout.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -197,7 +197,7 @@ async fn create_topic(client: &Client, config: &RegistryServerConfig) -> Result<
     // If an acknowledged record were lost, its id would be given out again.
     let mut configs = vec![("cleanup.policy", "compact"), ("unclean.leader.election.enable", "false"), ("flush.messages", "1")];
     configs.extend((replicas >= 3).then_some(("min.insync.replicas", "2")));
-    let configs = configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    let configs = configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map();
     let topic = NewTopic { name: config.topic.to_string(), partitions: Some(1), replicas: Some(replicas), configs, ..NewTopic::default() };
     match client.admin().create_topics(&[topic], false).await?.pop() {
         Some((_, Err(error))) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error),

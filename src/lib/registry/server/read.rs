@@ -12,6 +12,7 @@ use crate::client::AclOperation;
 use crate::registry::model::{DEFAULT_CONTEXT, SchemaText, Version, qualify, relative_to, split_context};
 use crate::registry::{RegistryError, references};
 use crate::schema::{Origin, Schema, SchemaType};
+use crate::types::OrderBy as _;
 
 pub fn contexts(state: &State, request: &Request) -> ApiResult<Reply> {
     let contexts = state.all().filter(|stored| request.may_read(&stored.subject)).map(StoredVersion::context).chain([DEFAULT_CONTEXT]);
@@ -154,7 +155,7 @@ fn holders_of_id<'a>(state: &'a State, id: i32, subject: &str) -> Vec<&'a Stored
     let has_name = |stored: &StoredVersion| split_context(&stored.subject).1 == name;
     let is_visible = |stored: &&StoredVersion| stored.context() == context || (context == DEFAULT_CONTEXT && has_name(stored));
     let mut holders: Vec<_> = state.with_id(id).filter(is_visible).collect();
-    holders.sort_by_key(|&stored| (!has_name(stored), stored.context()));
+    holders.order_by_key(|&stored| (!has_name(stored), stored.context()));
     let chosen = holders.first().map(|&stored| stored.context());
     holders.retain(|stored| Some(stored.context()) == chosen);
     holders

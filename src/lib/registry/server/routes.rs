@@ -19,6 +19,7 @@ use super::writer::Writer;
 use super::{delete, read, register, settings};
 use crate::client::AclOperation::{self, AlterConfigs, Delete, Describe};
 use crate::registry::model::CONTENT_TYPE;
+use crate::types::CollectMap as _;
 
 const BODY_BYTES_MAX: usize = 4 << 20;
 /// Bounds the memory of request bodies.
@@ -129,7 +130,7 @@ impl Api {
         };
         let permissions = caller.filter(|_| self.policy.authorizes).map(Permissions::new);
         let path: RawPathParams = head.extract().await.map_err(|_| Code::BadRequest.with("the path is not UTF-8"))?;
-        let path = path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let path = path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map();
         let Query(query) = Query::try_from_uri(&head.uri).map_err(|error| Code::BadRequest.with(error.body_text()))?;
         let (_permit, body) = match head.method {
             Method::POST | Method::PUT => (self.bodies.acquire().await.ok(), read_body(&head.headers, body).await?),

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{AvroSchema, Type, TypeId, split_name};
 use crate::schema::json::Json;
+use crate::types::CollectMap as _;
 
 /// The keys of a type that are either part of [`Type`] or dropped by Java's parser.
 const TYPE_KEYS: &[&str] = &["type", "name", "namespace", "doc", "aliases", "fields", "symbols", "size", "items", "values"];
@@ -67,7 +68,7 @@ pub(super) fn field_attributes(json: &Json, field_type: &Type, aliases: &[String
 }
 
 fn custom<'a>(json: &'a Json, known: &[&str]) -> Attributes<'a> {
-    json.members().iter().filter(|(key, _)| !known.contains(&&**key)).map(|(key, value)| (&**key, spelling(value))).collect()
+    json.members().iter().filter(|(key, _)| !known.contains(&&**key)).map(|(key, value)| (&**key, spelling(value))).collect_map()
 }
 
 /// Sorts keys, and writes a number with a fraction or an exponent as the double that it stands for.

@@ -7,6 +7,7 @@ use super::{Binary, Branch, Enum, Field, Name, Record, Temporal, Type, TypeId, U
 use crate::schema::error::excerpt;
 use crate::schema::json::Json;
 use crate::schema::{Origin, SchemaError};
+use crate::types::OrderBy as _;
 
 const NAME_BYTES_MAX: usize = 512;
 /// Counts every definition and every use of a type.
@@ -139,7 +140,7 @@ impl Parser {
         let mut kind_counts = [0; 6];
         ids.iter().for_each(|id| kind_counts[kind(*id)] += 1);
         let mut preference: Vec<usize> = (0..ids.len()).collect();
-        preference.sort_by_key(|at| rank(&self.types[ids[*at]]));
+        preference.order_by_key(|at| rank(&self.types[ids[*at]]));
         Ok(Type::Union(Union {
             branches: ids.iter().map(|&type_id| Branch { type_id, is_ambiguous: kind_counts[kind(type_id)] > 1 }).collect(),
             by_label: index("union branch", ids.iter().map(|id| self.types[*id].label()))?,

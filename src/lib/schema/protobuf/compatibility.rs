@@ -1,12 +1,13 @@
 //! Confluent's compatibility rules for Protobuf. Messages are matched by name and fields by number; changes to enums are compatible.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
 use super::declared_oneof;
 use super::print::{label, type_name};
 use crate::schema::Incompatibility;
+use crate::types::CollectMap as _;
 
 const REASONS_MAX: usize = 100;
 
@@ -48,7 +49,7 @@ impl Checker {
     }
 
     fn scope(&mut self, readers: Vec<MessageDescriptor>, writers: Vec<MessageDescriptor>) {
-        let readers: BTreeMap<_, _> = readers.iter().map(|reader| (reader.name(), reader)).collect();
+        let readers = readers.iter().map(|reader| (reader.name(), reader)).collect_map();
         for writer in writers.iter().filter(|writer| !writer.is_map_entry()) {
             match readers.get(writer.name()) {
                 Some(reader) => self.enqueue(reader, writer),
@@ -99,7 +100,7 @@ impl Checker {
     }
 
     fn oneofs(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
-        let written_oneofs: BTreeMap<_, _> = writer.oneofs().map(|oneof| (oneof.name().to_owned(), oneof)).collect();
+        let written_oneofs = writer.oneofs().map(|oneof| (oneof.name().to_owned(), oneof)).collect_map();
         for oneof in reader.oneofs().filter(|oneof| !oneof.is_synthetic()) {
             let (name, path) = (oneof.name(), format!("{}/{}", path_of(reader), oneof.name()));
             let numbers: BTreeSet<_> = oneof.fields().map(|field| field.number()).collect();

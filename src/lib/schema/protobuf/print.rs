@@ -11,6 +11,8 @@ use prost_reflect::{
     Syntax, Value,
 };
 
+use crate::types::{CollectMap as _, OrderBy as _};
+
 const FIELD_NUMBER_MAX: i64 = (1 << 29) - 1;
 
 /// How to print a map whose entry type precedes a nested message, and so counts in that message's index.
@@ -97,7 +99,7 @@ impl Printer {
             self.open(&format!("message {}", message.name()));
             self.message_body(message);
         }
-        let enums: BTreeMap<_, _> = enums.iter().map(|enumeration| (enumeration.name(), enumeration)).collect();
+        let enums = enums.iter().map(|enumeration| (enumeration.name(), enumeration)).collect_map();
         enums.values().for_each(|enumeration| self.enumeration(enumeration));
     }
 
@@ -179,7 +181,7 @@ impl Printer {
         self.reserved_names(&proto.reserved_name);
         let mut values: Vec<_> = proto.value.iter().filter_map(|value| enumeration.get_value_by_name(value.name())).collect();
         // The first value is the default.
-        values.get_mut(1..).unwrap_or_default().sort_by_key(|value| value.number());
+        values.get_mut(1..).unwrap_or_default().order_by_key(|value| value.number());
         for value in values {
             self.line(&format!("{} = {}{};", value.name(), value.number(), bracketed(&assignments(&value.options()))));
         }
@@ -229,7 +231,7 @@ fn members(message: &DynamicMessage, [open, close]: [char; 2]) -> BTreeMap<Strin
     let fields = message.fields().map(|(field, value)| (field.name().to_owned(), literals(value, &field.kind())));
     let extensions =
         message.extensions().map(|(field, value)| (format!("{open}{}{close}", field.full_name()), literals(value, &field.kind())));
-    fields.chain(extensions).collect()
+    fields.chain(extensions).collect_map()
 }
 
 /// Returns one literal, or one for each item of a repeated field. The text format of `prost-reflect` would print maps in random order.

@@ -8,6 +8,7 @@ use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, EnumOptio
 
 use crate::schema::SchemaError;
 use crate::schema::error::excerpt;
+use crate::types::OrderBy as _;
 
 /// How deep message declarations may nest, as in `protoc`, with one more level for map entries.
 const NESTING_MAX: usize = 32;
@@ -87,7 +88,7 @@ impl Source {
         for enumeration in enums {
             (enumeration.reserved_range, enumeration.reserved_name) = (Vec::new(), Vec::new());
             enumeration.options = Some(EnumOptions { allow_alias: Some(true), ..EnumOptions::default() });
-            enumeration.value.sort_by_key(|value| is_proto3 && value.number() != 0);
+            enumeration.value.order_by_key(|value| is_proto3 && value.number() != 0);
         }
     }
 
@@ -97,7 +98,7 @@ impl Source {
         while let Some(message) = pending.pop() {
             let groups: std::collections::BTreeSet<_> =
                 message.field.iter().filter(|field| field.r#type() == Type::Group).map(|field| field.type_name()).collect();
-            message.nested_type.sort_by_key(|nested| groups.contains(nested.name()) || nested.options.iter().any(|all| all.map_entry()));
+            message.nested_type.order_by_key(|nested| groups.contains(nested.name()) || nested.options.iter().any(|all| all.map_entry()));
             pending.extend(&mut message.nested_type);
         }
     }

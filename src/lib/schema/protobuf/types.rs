@@ -8,6 +8,7 @@ use prost_reflect::{FileDescriptor, Kind, MessageDescriptor};
 use super::print::type_name;
 use super::well_known::JsonForm;
 use crate::schema::DataError;
+use crate::types::OrderBy as _;
 
 /// How deep the messages of a record may nest, as in Google's parsers.
 const DEPTH_MAX: usize = 100;
@@ -115,7 +116,7 @@ impl MessageType {
         }
         let extensions = message.extensions().filter(|_| !message.is_map_entry()).map(|field| field!(field, field.json_name()));
         let mut fields: Vec<_> = message.fields().map(|field| field!(field, field.name())).chain(extensions).collect();
-        fields.sort_by_key(|(field, _)| field.number);
+        fields.order_by_key(|(field, _)| field.number);
         let (fields, json_names): (Vec<Field>, Vec<String>) = fields.into_iter().unzip();
         MessageType {
             name: message.full_name().to_owned(),

@@ -23,7 +23,7 @@ use crate::toolkit::format::filter::Predicate;
 use crate::toolkit::format::record::{HeaderView, RecordView};
 use crate::toolkit::offsets::{self, NO_LEADER_TIMEOUT};
 use crate::toolkit::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicId, TopicName, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicId, TopicName, TopicPartition};
 pub(super) use burst::Burst;
 use checkpoint::CopyCheckpoint;
 pub use group::check_checkpoint_group;
@@ -477,7 +477,7 @@ impl<'a> Copier<'a> {
             let at = end.map_or(position, |end| position.min(end));
             Some((tp.clone(), self.checkpoint_at(&delivery_state, tp, at)))
         });
-        let checkpoints: BTreeMap<TopicPartition, (Offset, OffsetMap)> = checkpoints.collect();
+        let checkpoints: BTreeMap<TopicPartition, (Offset, OffsetMap)> = checkpoints.collect_map();
         drop(delivery_state);
         if let Some(group) = &self.positions {
             // Store both topic ids, because a topic may be recreated before the commit.
@@ -514,7 +514,7 @@ impl<'a> Copier<'a> {
             Some((tp.clone(), self.checkpoint_at(&delivery_state, tp, delivery_state.offset_maps.get(tp)?.source_end()?)))
         };
         let restart = delivery_state.truncated.iter().map(|tp| (tp.clone(), (Offset::ZERO, OffsetMap::default())));
-        self.ends.keys().filter(|_| is_gapless).filter_map(came_to).chain(restart).collect()
+        self.ends.keys().filter(|_| is_gapless).filter_map(came_to).chain(restart).collect_map()
     }
 
     /// Builds the checkpoint of one partition. It includes both topic ids, because offset commits identify topics only by name.

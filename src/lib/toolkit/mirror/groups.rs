@@ -10,7 +10,7 @@ use crate::toolkit::format::text::{list_of, shell_quote};
 use crate::toolkit::lag::share_group_error;
 use crate::toolkit::offsets::Watermarks;
 use crate::toolkit::{ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicPartition};
 
 type CommittedOffsets = BTreeMap<TopicPartition, CommittedOffset>;
 type GroupKinds = BTreeMap<String, GroupKind>;
@@ -25,7 +25,7 @@ impl Mirror<'_> {
         let (wanted, mut complete) = self.selected_groups()?;
         let tps: Vec<TopicPartition> = checkpoints.keys().cloned().collect();
         let mut ends = self.to.watermarks(&tps)?;
-        let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect();
+        let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect_map();
         // Follow mode mirrors a deleted target again and syncs its groups then.
         unknown.retain(|_, error| !(self.options.follows && is_unknown_topic(error)));
         let read = self.from.wait(concurrently(wanted.keys().map(async |group| {
@@ -64,7 +64,7 @@ impl Mirror<'_> {
     pub(super) fn selected_groups(&self) -> Result<(GroupKinds, Result<(), ToolError>), ToolError> {
         let (listed, mut failed) = self.from.wait(self.from.client.admin().list_groups())?;
         let complete = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("cannot list groups in the source"));
-        let mut wanted: GroupKinds = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
+        let mut wanted: GroupKinds = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect_map();
         let is_mirror =
             |group: &str| group == self.name || group.strip_prefix(GROUP_PREFIX).is_some_and(|id| id.is_empty() || id.starts_with('-'));
         wanted.retain(|group, _| !is_mirror(group) && self.options.groups.iter().any(|(_, pattern)| pattern.is_match(group)));

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::client::{ClientError, CommittedOffset};
 use crate::toolkit::copy::checkpoint::METADATA_BYTES_MAX;
 use crate::toolkit::{Endpoint, Reporter, ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicPartition};
 
 const GROUP: &str = "klog-mirror-lineage";
 /// Must exceed the clock skew between mirrors plus one checkpoint interval per hop.
@@ -117,7 +117,7 @@ impl<'a> LoopDetector<'a> {
         let mut committed = self.attempt(endpoint, endpoint.client.admin().group_offsets(GROUP, None))?;
         committed.retain(|tp, _| ends.contains_key(tp));
         let now = jiff::Timestamp::now().as_second();
-        Some(committed.into_iter().map(|(tp, committed)| (tp, decode(&committed.metadata, now))).collect())
+        Some(committed.into_iter().map(|(tp, committed)| (tp, decode(&committed.metadata, now))).collect_map())
     }
 
     /// Mirroring continues if a request fails, and the next checkpoint tries again.

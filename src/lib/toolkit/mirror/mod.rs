@@ -23,7 +23,7 @@ use crate::toolkit::error::Context;
 use crate::toolkit::format::text::shell_quote;
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicName, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 pub use plan::PlanEvent;
 
 /// How often all checkpoints are committed, and groups, topics and configs are synced.
@@ -204,7 +204,7 @@ impl<'a> Mirror<'a> {
         tps.retain(|tp| !read.contains(tp));
         let mut target = self.to.watermarks(&tps)?;
         if follow {
-            self.loops.check(tps.iter().map(|tp| (tp.clone(), target.of(tp).map_or(Offset::ZERO, |(_, end)| end))).collect())?;
+            self.loops.check(tps.iter().map(|tp| (tp.clone(), target.of(tp).map_or(Offset::ZERO, |(_, end)| end))).collect_map())?;
         }
         let as_of = self.from.client.cluster();
         let mut saved = self.load_checkpoints(&tps, &as_of, &mut target)?;
@@ -272,12 +272,13 @@ impl<'a> Mirror<'a> {
     /// Loads the checkpoints of earlier runs, dropping those whose source or target topic was recreated.
     fn load_checkpoints(&self, tps: &[TopicPartition], from: &Cluster, target: &mut Watermarks) -> Result<Checkpoints, ToolError> {
         let committed = self.from.wait(self.from.client.admin().group_offsets(&self.name, Some(tps)))?;
-        let mut saved: Checkpoints = committed.into_iter().map(|(tp, at)| (tp, (at.offset, OffsetMap::decode(&at.metadata)))).collect();
+        let mut saved: Checkpoints = committed.into_iter().map(|(tp, at)| (tp, (at.offset, OffsetMap::decode(&at.metadata)))).collect_map();
         // The offsets may have been reset manually.
         saved.values_mut().for_each(|(at, offset_map)| offset_map.rewind(*at));
         let to = self.to.client.cluster();
         saved.retain(|tp, (_, offset_map)| !from.is_recreated(&tp.topic, offset_map.topic));
-        let of_others: Checkpoints = saved.extract_if(.., |tp, (_, offset_map)| to.is_recreated(&tp.topic, offset_map.target)).collect();
+        let of_others: Checkpoints =
+            saved.extract_if(.., |tp, (_, offset_map)| to.is_recreated(&tp.topic, offset_map.target)).collect_map();
         if let Some(tp) = of_others.keys().find(|tp| target.of(tp).is_some_and(|(start, end)| start < end)) {
             self.reporter.warn(&format!(
                 "target topic '{}' is not the one that mirror '{}' last wrote to: it was recreated, or this is another cluster \
@@ -416,7 +417,7 @@ impl<'a> Mirror<'a> {
             }
             if self.options.follows && outcome == CopyOutcome::Yielded {
                 let end = |tp: &TopicPartition| checkpoints.get(tp).map_or(Offset::ZERO, |(_, offset_map)| offset_map.end_min());
-                self.loops.check(copier.partitions().iter().map(|tp| (tp.clone(), end(tp))).collect())?;
+                self.loops.check(copier.partitions().iter().map(|tp| (tp.clone(), end(tp))).collect_map())?;
             }
             if outcome != CopyOutcome::Yielded {
                 break outcome;
@@ -498,7 +499,7 @@ impl<'a> Mirror<'a> {
         failure: impl Fn(&TopicName) -> ToolError,
     ) -> Result<(), ToolError> {
         let Some(first) = topics.first() else { return Ok(()) };
-        let mut left: Checkpoints = checkpoints.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect();
+        let mut left: Checkpoints = checkpoints.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect_map();
         if !self.options.follows {
             // Avoid duplicates in the other topics.
             drop(self.commit(checkpoints));
@@ -566,7 +567,7 @@ pub fn require_distinct_clusters(source: &Cluster, target: &Cluster) -> Result<(
 
 /// Routes each partition to the same topic name and partition number.
 fn routes(topics: &[TopicInfo]) -> BTreeMap<TopicName, Route> {
-    topics.iter().map(|topic| (topic.name.clone(), Route { to: topic.name.clone(), keeps_partitions: true })).collect()
+    topics.iter().map(|topic| (topic.name.clone(), Route { to: topic.name.clone(), keeps_partitions: true })).collect_map()
 }
 
 fn is_unknown_topic(error: &ClientError) -> bool {

@@ -9,7 +9,7 @@ use crate::toolkit::error::Context as _;
 use crate::toolkit::lag::share_group_error;
 use crate::toolkit::topic_config::new_topic_like;
 use crate::toolkit::{ToolError, offsets};
-use crate::types::TopicPartition;
+use crate::types::{CollectMap as _, TopicPartition};
 
 /// One finding of [`Mirror::plan`].
 #[derive(Debug)]
@@ -107,6 +107,6 @@ impl Mirror<'_> {
         }
         let changes = self.changes(&topic.name, &self.current_overrides(topic, &new).await, &new.configs).await?;
         self.alter(&topic.name, &changes, true).await?;
-        Ok(changes.into_iter().filter_map(|(name, op)| if let AlterOp::Set(value) = op { Some((name, value)) } else { None }).collect())
+        Ok(changes.into_iter().filter_map(|(name, op)| if let AlterOp::Set(value) = op { Some((name, value)) } else { None }).collect_map())
     }
 }

@@ -15,7 +15,7 @@ use crate::toolkit::topic_config::{
     CLEANUP_POLICY, affects_retention, fetch_overrides, lower_limits, new_topic_like, overrides, retains_less,
 };
 use crate::toolkit::{ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicName};
+use crate::types::{CollectMap as _, Offset, OrderBy as _, TopicName};
 
 /// The number of topics checked for config changes per checkpoint. Each takes one request.
 const CONFIG_SYNC_TOPICS_MAX: usize = 20;
@@ -54,7 +54,7 @@ impl Mirror<'_> {
                 .iter()
                 .filter(|_| is_new(topic))
                 .map(|partition| (topic.tp(partition), (Offset::ZERO, OffsetMap::default())));
-            self.commit_async(&restart.collect()).await.map(drop)
+            self.commit_async(&restart.collect_map()).await.map(drop)
         })?;
         let topics =
             self.for_all(Side::Target, topics, async |topic, new| self.prepare_topic(topic, new, target.topics.get(&topic.name)).await)?;
@@ -232,7 +232,7 @@ impl Mirror<'_> {
         let set = now.iter().filter(|(name, value)| before.get(*name) != Some(*value));
         let set = set.map(|(name, value)| (name.clone(), AlterOp::Set(value.clone())));
         let unset = before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name.clone(), AlterOp::Delete));
-        let mut changes = set.chain(unset).collect();
+        let mut changes = set.chain(unset).collect_map();
         self.protect_existing_records(topic, &mut changes).await?;
         Ok(changes)
     }
@@ -279,7 +279,7 @@ impl Mirror<'_> {
     /// Applies source config changes for the next topics in round-robin order, starting with the `urgent` ones.
     pub(super) fn sync_configs(&self, urgent: &BTreeSet<TopicName>) -> Result<(), ToolError> {
         let mut queue = self.topic_configs.borrow_mut();
-        queue.make_contiguous().sort_by_key(|(topic, _)| !urgent.contains(topic));
+        queue.make_contiguous().order_by_key(|(topic, _)| !urgent.contains(topic));
         for _ in 0..queue.len().min(CONFIG_SYNC_TOPICS_MAX.max(urgent.len())) {
             let Some((topic, before)) = queue.pop_front() else { break };
             let now = match self.from.wait(fetch_overrides(self.from.client, &topic)) {
@@ -328,7 +328,7 @@ async fn describe_or_empty(client: &Client, topic: &TopicName) -> Vec<ConfigEntr
 async fn limits_of(client: &Client, topic: &TopicName) -> Result<Configs, ClientError> {
     let entries = client.admin().topic_configs(topic.as_str()).await?;
     let limits = entries.into_iter().filter(|entry| affects_retention(&entry.name));
-    Ok(limits.map(|entry| (entry.name, entry.value.unwrap_or_default())).collect())
+    Ok(limits.map(|entry| (entry.name, entry.value.unwrap_or_default())).collect_map())
 }
 
 /// Returns whether these configs delete records by age or log size.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::{items, text};
 use crate::toolkit::properties::{self, Property};
+use crate::types::CollectMap as _;
 
 /// The key that lists providers, and the prefix of their class and parameter keys.
 pub const PROVIDERS: &str = "config.providers";
@@ -33,9 +34,9 @@ impl Providers {
     /// Removes the provider declarations from `entries`. Parameters are ignored: they only restrict variables from untrusted sources.
     pub fn take_from(entries: &mut Vec<Property>) -> Providers {
         let is_ours = |entry: &mut Property| entry.key.strip_prefix(PROVIDERS).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-        let declared: BTreeMap<String, String> = entries.extract_if(.., is_ours).map(|entry| (entry.key, entry.value)).collect();
+        let declared: BTreeMap<String, String> = entries.extract_if(.., is_ours).map(|entry| (entry.key, entry.value)).collect_map();
         let names = declared.get(PROVIDERS).into_iter().flat_map(|names| items(names));
-        let classes = names.map(|name| (name.to_owned(), declared.get(&format!("{PROVIDERS}.{name}.class")).cloned())).collect();
+        let classes = names.map(|name| (name.to_owned(), declared.get(&format!("{PROVIDERS}.{name}.class")).cloned())).collect_map();
         Providers { classes, directory: PathBuf::new() }
     }
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use klog::client::{Client, ClientError, Cluster, OffsetSpec, Position, TopicInfo, Topics};
 use klog::toolkit::offsets::BEST_EFFORT_TIMEOUT;
-use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
+use klog::types::{BrokerId, CollectMap as _, Offset, TopicName, TopicPartition};
 use regex::Regex;
 use tokio::task::JoinHandle;
 
@@ -153,14 +153,14 @@ impl Reader<'_> {
     /// Resolves the start offsets of partitions whose leaders were unavailable at first and have now responded.
     async fn resolve_starts(&mut self, plan: &mut Plan) -> Result<(), ClientError> {
         let starts: BTreeMap<TopicPartition, Offset> =
-            plan.unresolved().filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?))).collect();
+            plan.unresolved().filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?))).collect_map();
         if starts.is_empty() {
             return Ok(());
         }
         let client = self.consumer.client();
         let request: Vec<(TopicPartition, OffsetSpec)> = starts.keys().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
         let response = client.admin().within(BEST_EFFORT_TIMEOUT).list_offsets(&request, client.config().consumer.isolation).await;
-        let mut ends: BTreeMap<_, _> = response.into_iter().flatten().collect();
+        let mut ends = response.into_iter().flatten().collect_map();
         for (tp, start) in starts {
             let from = match ends.remove(&tp) {
                 Some(Ok(end)) => plan.resolve_start(&tp, start, end.offset.unwrap_or_default()),

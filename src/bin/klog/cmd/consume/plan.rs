@@ -11,7 +11,7 @@ use klog::client::{ClientError, Cluster, Isolation, Position};
 use klog::toolkit::format::offset_expr::OffsetExpr;
 use klog::toolkit::offsets::{self, Watermarks};
 use klog::toolkit::time_range;
-use klog::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
+use klog::types::{CollectMap as _, Offset, TopicId, TopicName, TopicPartition, WallMs};
 
 use super::backlog::Backlog;
 use super::options::Options;
@@ -133,7 +133,7 @@ impl Plan {
 
     /// Returns a plan that starts at `ends` and has no end.
     pub fn following(ends: &BTreeMap<TopicPartition, Offset>, metadata: Arc<Cluster>) -> Plan {
-        let from = ends.iter().map(|(tp, end)| (tp.clone(), Position::At(*end))).collect();
+        let from = ends.iter().map(|(tp, end)| (tp.clone(), Position::At(*end))).collect_map();
         Plan { from, open: ends.keys().cloned().collect(), has_assignment: true, metadata, ..Plan::default() }
     }
 
@@ -149,20 +149,20 @@ impl Plan {
     ) -> anyhow::Result<()> {
         let mut end_offsets: BTreeMap<TopicPartition, Offset> = match to {
             OffsetExpr::Time(ms) => self.time_ends(session, ms, ends, out)?,
-            _ => session.resolve_offsets(to, ends)?.into_iter().collect(),
+            _ => session.resolve_offsets(to, ends)?.into_iter().collect_map(),
         };
         if let OffsetExpr::At(_) = to
             && !options.exit
         {
             let exact = |tp: &TopicPartition| ends.of(tp).and_then(|(start, end)| offsets::resolve_within(to, start, end));
-            end_offsets = ends.partitions().filter_map(|tp| Some((tp.clone(), exact(tp)?))).collect();
+            end_offsets = ends.partitions().filter_map(|tp| Some((tp.clone(), exact(tp)?))).collect_map();
             self.awaits_ends = true;
         }
         if self.has_assignment {
             // Partitions with an empty range are not fetched.
             let starts: BTreeMap<TopicPartition, Offset> = match backlog {
                 Some(backlog) => backlog.starts(session, ends)?,
-                None => session.resolve_offsets(from, ends)?.into_iter().collect(),
+                None => session.resolve_offsets(from, ends)?.into_iter().collect_map(),
             };
             let mut total = 0;
             for (tp, end) in &end_offsets {
@@ -197,7 +197,7 @@ impl Plan {
                 range.first_newer
             ));
         }
-        Ok(found.into_iter().map(|(tp, range)| (tp, if self.in_group { range.first_newer } else { range.end })).collect())
+        Ok(found.into_iter().map(|(tp, range)| (tp, if self.in_group { range.first_newer } else { range.end })).collect_map())
     }
 
     /// Returns the assignment for a consumer without a group.
@@ -260,7 +260,7 @@ impl Plan {
 
     /// Returns one partition of each topic that had a partition revoked before its end.
     pub fn unfinished(&self) -> BTreeMap<TopicName, TopicPartition> {
-        self.unfinished.iter().map(|tp| (tp.topic.clone(), tp.clone())).collect()
+        self.unfinished.iter().map(|tp| (tp.topic.clone(), tp.clone())).collect_map()
     }
 
     /// Handles the assignment of a partition. Returns whether it is already at its end.

@@ -21,7 +21,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::time::{Duration, Instant};
 
 use klog::cluster::unsent_bytes;
-use klog::types::{Offset, TopicPartition};
+use klog::types::{CollectMap as _, Offset, TopicPartition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ReadWriteFlags, pwritev2};
 
@@ -264,7 +264,7 @@ impl TrackedStdout {
     /// Returns the offsets that can be committed now.
     pub fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
         self.update_read();
-        self.partitions.iter().filter_map(|(tp, index)| Some((tp.clone(), *self.read_offsets.get(index)?))).collect()
+        self.partitions.iter().filter_map(|(tp, index)| Some((tp.clone(), *self.read_offsets.get(index)?))).collect_map()
     }
 
     /// Handles a log truncation at `end`. Records in flight past it must not count for the new records that reuse their offsets.

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use klog::client::{Cluster, Fetched, Isolation};
 use klog::toolkit::range_reader::{RangeEvent, RangeReader, Ranges};
-use klog::types::{Offset, RecordCount, TopicName, TopicPartition};
+use klog::types::{CollectMap as _, Offset, RecordCount, TopicName, TopicPartition};
 
 use super::merge::OwnedRecord;
 use super::options::Options;
@@ -64,7 +64,7 @@ impl TailSearch {
             let (log_start, end) = ends.of(tp)?;
             Some((tp.clone(), Window::new(log_start, end)))
         };
-        Ok(TailSearch { count, partitions: tps.iter().filter_map(window).collect(), metadata: session.client.cluster() })
+        Ok(TailSearch { count, partitions: tps.iter().filter_map(window).collect_map(), metadata: session.client.cluster() })
     }
 
     /// Returns the next window of each partition that has to be read further back.
@@ -122,7 +122,7 @@ impl TailSearch {
 
     /// Returns the N newest records in timestamp order, and the plan that continues after them.
     fn finish(self) -> (Vec<(TopicPartition, OwnedRecord)>, Plan) {
-        let ends = self.partitions.iter().map(|(tp, window)| (tp.clone(), window.end)).collect();
+        let ends = self.partitions.iter().map(|(tp, window)| (tp.clone(), window.end)).collect_map();
         let mut all = Vec::new();
         for (tp, window) in self.partitions {
             // A running maximum keeps the offset order within a partition, even if its timestamps are out of order.

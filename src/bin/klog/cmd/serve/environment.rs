@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use klog::config::{Settings, items, start_key, text};
 use klog::toolkit::properties;
+use klog::types::{CollectMap as _, OrderBy as _};
 
 use super::image_security;
 use crate::error::Failure;
@@ -40,7 +41,7 @@ impl Environment {
             let is_ours = name.starts_with("KAFKA_") || UNPREFIXED.contains(&name.as_str());
             (is_set && is_ours && !is_service_link(&name, &value.to_string_lossy())).then_some((name, value))
         });
-        Environment(relevant.collect())
+        Environment(relevant.collect_map())
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {
@@ -103,11 +104,11 @@ impl Environment {
         let mut names: Vec<_> =
             self.names().map(|name| without_file_suffix(name, &listeners)).filter_map(|name| Some((name, key_of(name)?))).collect();
         // The last variable for a key wins.
-        names.sort_by_key(|(name, key)| (alias_of(key).is_none(), name.starts_with("KAFKA_CFG_")));
+        names.order_by_key(|(name, key)| (alias_of(key).is_none(), name.starts_with("KAFKA_CFG_")));
         let by_key: BTreeMap<String, &str> = names
             .into_iter()
             .map(|(name, key)| (alias_of(&key).map_or_else(|| with_listener(key, &listeners), str::to_owned), name))
-            .collect();
+            .collect_map();
         let read = |(key, name): (String, &str)| {
             let raw = self.get(name)?.unwrap_or_default();
             let is_alias = key_of(name).is_some_and(|key| alias_of(&key).is_some());
@@ -131,7 +132,7 @@ impl Environment {
         let lists = self.0.iter().filter(|(name, _)| name.ends_with("_LISTENERS")).filter_map(|(_, list)| list.to_str());
         let listeners = lists.chain(from_file.get("listeners").map(String::as_str)).flat_map(items);
         let mut names: Vec<String> = listeners.filter_map(|listener| Some(listener.split_once("://")?.0.to_ascii_lowercase())).collect();
-        names.sort_by_key(|name| Reverse(name.len()));
+        names.order_by_key(|name| Reverse(name.len()));
         names
     }
 }

@@ -12,11 +12,11 @@ mod kafka_keys;
 mod logging;
 mod server_config;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Context as _;
 use klog::broker::{Server, ServerConfig, StartError};
+use klog::types::CollectMap as _;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::runtime::Builder;
@@ -85,7 +85,7 @@ async fn serve(config: ServerConfig, registry: Option<EmbeddedRegistry>, out: Ou
     let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
     let url = registry.as_ref().map(|registry| &registry.url);
     let printed = if out.json {
-        let more: BTreeMap<_, _> = server.listeners().skip(1).map(|(name, address)| (name, address.to_string())).collect();
+        let more = server.listeners().skip(1).map(|(name, address)| (name, address.to_string())).collect_map();
         out.print_json(&json!({
             "id": id.get(), "address": address.to_string(), "data": data, "metrics": metrics, "more_listeners": more, "registry": url,
         }))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use klog::client::TopicInfo;
 use klog::cluster::{NodeStatus, Partitions, Role, Status};
 use klog::toolkit::lag::TotalLag;
-use klog::types::{BrokerId, Offset, TopicName, TopicPartition};
+use klog::types::{BrokerId, Offset, OrderBy as _, TopicName, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::cmd::cluster::status::state_of;
@@ -156,7 +156,7 @@ impl Dashboard {
             .values()
             .map(|topic| TopicRow::new(before.and_then(|before| before.topics.get(&topic.info.name)), topic, seconds))
             .collect();
-        topics.sort_by(|a, b| sort_key(b.records_per_second).total_cmp(&sort_key(a.records_per_second)).then_with(|| a.name.cmp(&b.name)));
+        topics.order_by(|a, b| sort_key(b.records_per_second).total_cmp(&sort_key(a.records_per_second)).then_with(|| a.name.cmp(&b.name)));
         let seconds = before.map(|before| now.groups_at.saturating_sub(before.groups_at).as_secs_f64()).filter(|seconds| *seconds > 0.0);
         let mut groups: Vec<GroupRow> = now
             .groups
@@ -165,7 +165,7 @@ impl Dashboard {
             .collect();
         // A lag that is unknown or partial comes before the groups that have caught up.
         let rank = |lag: TotalLag| (lag.value().unwrap_or(0), lag.is_partial, lag.counted);
-        groups.sort_by(|a, b| rank(b.sample.lag).cmp(&rank(a.sample.lag)).then_with(|| a.name.cmp(&b.name)));
+        groups.order_by(|a, b| rank(b.sample.lag).cmp(&rank(a.sample.lag)).then_with(|| a.name.cmp(&b.name)));
         let is_complete =
             |field| before.into_iter().chain([now]).flat_map(|sample| sample.topics.values()).all(|topic| topic.is_complete(field));
         let records_per_second = sum(topics.iter().map(|topic| topic.records_per_second)).filter(|_| is_complete(PartitionSample::end));

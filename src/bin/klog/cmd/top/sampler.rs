@@ -11,7 +11,7 @@ use klog::cluster::{Cluster, Home, NodeState, Status};
 use klog::toolkit::groups::GroupState;
 use klog::toolkit::lag::LagSnapshot;
 use klog::toolkit::offsets::Watermarks;
-use klog::types::{BrokerId, TopicPartition};
+use klog::types::{BrokerId, CollectMap as _, TopicPartition};
 use regex::Regex;
 
 use super::dashboard::{GroupSample, PartitionSample, ReplicaCounts, Sample, TopicSample};
@@ -101,7 +101,7 @@ async fn sample_brokers(client: &Client, filter: &TopicFilter, stopped: &[Broker
     let mut sample = Sample {
         at: started.elapsed(),
         controller: cluster.controller,
-        brokers: cluster.brokers.iter().map(|(id, broker)| (*id, broker.address.clone())).collect(),
+        brokers: cluster.brokers.iter().map(|(id, broker)| (*id, broker.address.clone())).collect_map(),
         ..Sample::default()
     };
     for partition in cluster.topics.values().flat_map(|topic| &topic.partitions) {
@@ -203,8 +203,8 @@ async fn lags(client: &Client, groups: Vec<(String, GroupDescription)>) -> Resul
             state: description.info.as_ref().map(|info| info.state.clone()),
             members: description.info.as_ref().and_then(GroupInfo::members_count),
             lag: description.share.as_ref().map_or_else(|| lags.total(members, &description.committed), |share| share.total_lag(&lags)),
-            committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect(),
+            committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect_map(),
         }
     };
-    Ok(groups.iter().map(|(name, description)| (name.clone(), to_sample(description))).collect())
+    Ok(groups.iter().map(|(name, description)| (name.clone(), to_sample(description))).collect_map())
 }

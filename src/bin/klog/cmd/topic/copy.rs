@@ -16,7 +16,7 @@ use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
 use klog::toolkit::offsets::{self, Watermarks};
 use klog::toolkit::time_range;
 use klog::toolkit::topic_config::{lower_limits, new_topic_like, policy_of, try_describe, value_in};
-use klog::types::{Offset, TopicName, TopicPartition};
+use klog::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::filter::{Filter, FilterArgs};
@@ -359,7 +359,7 @@ fn offset_maps_of(
     to: &TopicName,
 ) -> anyhow::Result<BTreeMap<TopicPartition, (Offset, OffsetMap)>> {
     let ending = |at: &CommittedOffset| Some((at.offset, OffsetMap::ending_at(at.offset, CopyCheckpoint::decode(&at.metadata)?.end_min?)));
-    let offset_maps: BTreeMap<_, _> = before.iter().filter_map(|(tp, at)| Some((tp.clone(), ending(at)?))).collect();
+    let offset_maps = before.iter().filter_map(|(tp, at)| Some((tp.clone(), ending(at)?))).collect_map();
     let targets: Vec<_> = offset_maps.keys().map(|tp| TopicPartition { topic: to.clone(), partition: tp.partition }).collect();
     // Several source partitions may map to one target partition.
     let ends = session.watermarks(&Vec::from_iter(BTreeSet::from_iter(targets.clone())))?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klog::client::{ClientError, ConfigEntry, ConfigResource, ConfigSource, Isolation, ListedOffset, OffsetSpec, PartitionInfo, TopicInfo};
 use klog::toolkit::groups::{self, TopicReader};
-use klog::types::TopicPartition;
+use klog::types::{CollectMap as _, TopicPartition};
 use serde_json::{Value, json};
 
 use super::reassignments::Reassignments;
@@ -164,7 +164,7 @@ async fn offsets(session: &Session, tps: &[TopicPartition], spec: OffsetSpec, is
     let request: Vec<(TopicPartition, OffsetSpec)> = tps.iter().map(|tp| (tp.clone(), spec)).collect();
     let results = session.client.admin().within(DETAILS_TIMEOUT).list_offsets(&request, isolation).await?;
     let offset = |listed: ListedOffset| listed.offset.map(|offset| offset.get());
-    Ok(results.into_iter().map(|(tp, listed)| (tp, listed.ok().and_then(offset))).collect())
+    Ok(results.into_iter().map(|(tp, listed)| (tp, listed.ok().and_then(offset))).collect_map())
 }
 
 /// Returns the configs of each topic, and the errors for topics that could not be described.

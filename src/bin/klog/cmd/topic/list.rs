@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{Isolation, OffsetSpec, TopicInfo};
-use klog::types::{BrokerId, TopicName, TopicPartition};
+use klog::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
 use serde_json::json;
 
 use super::reassignments::Reassignments;
@@ -104,7 +104,7 @@ fn record_counts(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeM
         let sum = counts.entry(tp.topic.clone()).or_insert(Some(0));
         *sum = sum.zip(count).map(|(sum, count)| sum + count);
     }
-    counts.into_iter().filter_map(|(topic, count)| Some((topic, count?))).collect()
+    counts.into_iter().filter_map(|(topic, count)| Some((topic, count?))).collect_map()
 }
 
 fn partitions_of(topic: &TopicInfo) -> impl Iterator<Item = TopicPartition> + '_ {
@@ -128,7 +128,7 @@ fn sizes(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeMap<Topic
     // Some hosted services list no replicas.
     let all_responded = |replicas: &[BrokerId]| !replicas.is_empty() && replicas.iter().all(|id| responded.contains(id));
     let is_complete = |topic: &&TopicInfo| topic.partitions.iter().all(|partition| all_responded(&partition.replicas));
-    let mut sizes: BTreeMap<TopicName, u64> = topics.iter().filter(is_complete).map(|topic| (topic.name.clone(), 0)).collect();
+    let mut sizes: BTreeMap<TopicName, u64> = topics.iter().filter(is_complete).map(|topic| (topic.name.clone(), 0)).collect_map();
     for partition in dirs.iter().flat_map(|dir| &dir.partitions) {
         if let Some(size) = sizes.get_mut(&partition.tp.topic) {
             *size += u64::try_from(partition.bytes).unwrap_or(0);

@@ -6,7 +6,7 @@ use klog::client::{ClientError, Isolation, ListedOffset, OffsetSpec, concurrentl
 use klog::toolkit::format::offset_expr::OffsetExpr;
 use klog::toolkit::format::time::format_time;
 use klog::toolkit::offsets::{self, Watermarks};
-use klog::types::{LeaderEpoch, TopicPartition};
+use klog::types::{CollectMap as _, LeaderEpoch, TopicPartition};
 use serde_json::json;
 
 use crate::args::{self, Partitions};
@@ -61,7 +61,7 @@ fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut lookups: Vec<(String, BTreeMap<TopicPartition, Option<i64>>)> = Vec::new();
     for (label, position) in &positions {
         let found = session.resolve_offsets(*position, &watermarks)?;
-        lookups.push((label.clone(), found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect()));
+        lookups.push((label.clone(), found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect_map()));
     }
     if let Some(epoch) = epoch {
         let request: Vec<(TopicPartition, LeaderEpoch)> = watermarks.partitions().map(|tp| (tp.clone(), epoch)).collect();

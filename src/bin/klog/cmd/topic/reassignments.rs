@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klog::client::{PartitionInfo, Reassignment, TopicInfo};
-use klog::types::TopicPartition;
+use klog::types::{CollectMap as _, TopicPartition};
 
 use crate::session::Session;
 
@@ -29,7 +29,9 @@ impl Reassignments {
         let admin = session.client.admin();
         let reassignment =
             session.block_on(async { tokio::time::timeout(timeout, admin.list_reassignments(Some(&under_replicated))).await });
-        Reassignments(reassignment.into_iter().flatten().flatten().map(|reassignment| (reassignment.tp.clone(), reassignment)).collect())
+        Reassignments(
+            reassignment.into_iter().flatten().flatten().map(|reassignment| (reassignment.tp.clone(), reassignment)).collect_map(),
+        )
     }
 
     /// Returns the replication factor that a topic has after its reassignments.

@@ -9,7 +9,7 @@ use crate::broker::to_wire;
 use crate::config::share::DEAD_LETTER_TOPIC;
 use crate::config::{Kind, Source};
 use crate::controller::{Command, ConfigChange, ConfigUpdate, Operation, Reply, Resource};
-use crate::types::BrokerId;
+use crate::types::{BrokerId, CollectMap as _};
 use crate::wire::error::ErrorCode;
 
 use super::NOT_AUTHORIZED;
@@ -145,7 +145,7 @@ pub async fn alter(cx: &Context, requested: Vec<ResourceChange>, validate_only: 
         }
     }
     // If two names resolve to the same resource, the response uses the first.
-    let names: BTreeMap<&Resource, &(i8, String)> = sent.iter().rev().map(|(resource, name)| (resource, name)).collect();
+    let names: BTreeMap<&Resource, &(i8, String)> = sent.iter().rev().map(|(resource, name)| (resource, name)).collect_map();
     let named = |resource: &Resource| names.get(resource).copied().cloned().expect("the controller returns only requested resources");
     match cx.node.controller_client.control(Command::AlterConfigs { changes, validate_only }).await {
         Ok(Reply::Altered(altered)) => results.extend(altered.into_iter().map(|(resource, altered)| {

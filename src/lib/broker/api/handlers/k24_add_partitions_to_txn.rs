@@ -9,7 +9,7 @@ use crate::broker::api::context::Context;
 use crate::broker::drivers::txn::{InTxn, partitions_of, producer_of};
 use crate::broker::to_wire;
 use crate::txn::{Protocol, TxnRequest, TxnResponse};
-use crate::types::{TopicName, TopicPartition, limits};
+use crate::types::{OrderBy as _, TopicName, TopicPartition, limits};
 use crate::wire::api::k24_add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic, RequestTransaction, ResponseResultsByPartition,
     ResponseResultsByTransaction, ResponseTopic, ResponseTopicResult,
@@ -82,7 +82,7 @@ async fn handle_batch(cx: &Context, transactions: Vec<RequestTransaction>) -> Ad
             return response;
         }
         let mut done = tasks.join_all().await;
-        done.sort_by_key(|(nth, _)| *nth);
+        done.order_by_key(|(nth, _)| *nth);
         response.results_by_transaction.extend(done.into_iter().map(|(_, result)| result));
     }
 }

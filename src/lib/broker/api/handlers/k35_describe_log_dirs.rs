@@ -6,6 +6,7 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::os;
+use crate::types::OrderBy as _;
 use crate::types::limits::TOPIC_NAME_LEN_MAX;
 use crate::wire::api::k35_describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, ResponsePartition, ResponseResult, ResponseTopic,
@@ -37,7 +38,7 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeLogDirsRequest
         topics.entry(name.to_owned()).or_default().push(row);
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
-        partitions.sort_by_key(|partition| partition.partition_index);
+        partitions.order_by_key(|partition| partition.partition_index);
         ResponseTopic { name, partitions }
     });
     let (error, total_bytes, usable_bytes) = match os::disk_space(cx.node.folder.path()) {

@@ -8,6 +8,7 @@ use crate::broker::api::context::Context;
 use crate::broker::api::quotas::Mutations;
 use crate::broker::to_wire;
 use crate::controller::{Command, ControllerError, NewPartitions, Reply};
+use crate::types::CollectMap as _;
 use crate::wire::api::k37_create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse, RequestTopic, ResponseResult};
 use crate::wire::error::ErrorCode;
 
@@ -27,7 +28,7 @@ pub async fn handle(cx: &Context, version: i16, request: CreatePartitionsRequest
         if request.validate_only { 0 } else { usize::try_from(topic.count.saturating_sub(now)).unwrap_or(0) }
     };
     let Mutations { allowed: topics, refused, mut charge } = cx.node.quotas.mutate(cx, requested, version >= QUOTA_ERROR_FROM, count);
-    let added: BTreeMap<String, usize> = topics.iter().map(|topic| (topic.name.clone(), count(topic))).collect();
+    let added: BTreeMap<String, usize> = topics.iter().map(|topic| (topic.name.clone(), count(topic))).collect_map();
     let topics = topics.into_iter().map(|topic| NewPartitions {
         topic: topic.name,
         count: topic.count,

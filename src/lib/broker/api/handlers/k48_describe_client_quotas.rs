@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::access::{AclOperation, EntityName, Quota, QuotaEntity, QuotaKey};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::types::CollectMap as _;
 use crate::wire::api::k48_describe_client_quotas::{
     DescribeClientQuotasRequest, DescribeClientQuotasResponse, RequestComponent, ResponseEntity, ResponseEntry, ResponseValue,
 };
@@ -47,7 +48,7 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeClientQuotasRe
 }
 
 fn matches(entity: &QuotaEntity, filter: &BTreeMap<&str, Match>, strict: bool) -> bool {
-    let parts: BTreeMap<&str, &EntityName> = entity.parts().collect();
+    let parts: BTreeMap<&str, &EntityName> = entity.parts().collect_map();
     let has = |(kind, filter): (&&str, &Match)| match (parts.get(kind), filter) {
         (None, _) => false,
         (Some(_), Match::Any) => true,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::access::{AclOperation, Credential, Mechanism};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::types::OrderBy as _;
 use crate::wire::api::k50_describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse, ResponseCredentialInfo, ResponseResult,
 };
@@ -48,7 +49,7 @@ fn found(user: &str, credentials: &[(Mechanism, Credential)]) -> ResponseResult 
         iterations: i32::try_from(credential.iterations).unwrap_or(i32::MAX),
     };
     let mut credential_infos: Vec<ResponseCredentialInfo> = credentials.iter().map(info).collect();
-    credential_infos.sort_by_key(|info| info.mechanism);
+    credential_infos.order_by_key(|info| info.mechanism);
     ResponseResult {
         user: user.to_owned(),
         error_code: 0,

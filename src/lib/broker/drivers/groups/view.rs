@@ -9,7 +9,7 @@ use crate::broker::runtime::lock::MutexExt as _;
 use crate::config::{GroupConsumerConfig, Scope, Settings, Value, key};
 use crate::controller::{ClusterImage, Resource};
 use crate::group::{Authorization, ClusterView, ConsumerGroupConfig};
-use crate::types::GroupId;
+use crate::types::{CollectMap as _, GroupId};
 
 use super::GroupService;
 
@@ -42,7 +42,7 @@ impl ViewCache {
                     Resource::Group(name) => Some((name.as_str().into(), rules(image.settings(resource)))),
                     Resource::Topic(_) | Resource::Broker(_) | Resource::Cluster => None,
                 })
-                .collect();
+                .collect_map();
             let mut view = ClusterView::new(rules(&Settings::new()), group_configs);
             let rights = |authorizer: &Authorizer| Authorization { authorizer: authorizer.clone(), acls: image.access().acls.clone() };
             view.rights = service.authorizer.as_ref().map(rights);

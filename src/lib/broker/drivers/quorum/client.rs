@@ -1,6 +1,5 @@
 //! The controller client, and the conversion between controller commands and their inter-broker messages.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -19,7 +18,7 @@ use crate::controller::{
     BrokerRef, Command, ControllerError, CredentialChange, Ineligibility, InternalCommand, IsrChange, IsrChangeResult, LogCondition,
     NewTopic, Registration, Reply, SaltedPassword, check_size,
 };
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId};
+use crate::types::{BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId};
 use crate::wire::api::k30001_control::{
     Address, AlterPartitions, ControlRequest, ControlResponse, CreateOnDemand, DONE, FirstCredential, Heartbeat, IsrMember, LATER,
     Listener, NOT_CONTROLLER, PartitionAnswer, PartitionChange, Register, STALE, ShortLog,
@@ -305,7 +304,7 @@ impl ControllerClient {
             return Some(Reply::CredentialsAltered(Vec::new()));
         }
         let Command::AlterPartitions { from, changes } = command else { return None };
-        let changes: BTreeMap<_, _> = changes.iter().map(|change| ((change.topic, change.index.get()), change)).collect();
+        let changes = changes.iter().map(|change| ((change.topic, change.index.get()), change)).collect_map();
         let results = response
             .altered
             .iter()
@@ -465,7 +464,7 @@ fn registration_of(register: Register) -> Option<Registration> {
             epoch => BrokerEpoch::new(epoch).map_or(LogCondition::Unsure, LogCondition::Whole),
         },
         advertised: address(register.advertised),
-        listeners: register.listeners.into_iter().map(|Listener { name, address }| (name, (address.host, address.port))).collect(),
+        listeners: register.listeners.into_iter().map(|Listener { name, address }| (name, (address.host, address.port))).collect_map(),
         internal: address(register.internal),
         rack: register.rack,
         min_in_sync: u32::try_from(register.min_in_sync).ok().filter(|min| *min > 0),

@@ -24,7 +24,7 @@ use crate::log::{Log, Shutdown};
 use crate::os::{even_if_full, write_file};
 use crate::types::files::BROKER_EPOCH;
 use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
-use crate::types::{BrokerEpoch, BrokerId, Clock as _, PartitionIndex, SystemClock, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, Clock as _, CollectMap as _, PartitionIndex, SystemClock, TopicId};
 use crate::wire::api::k30006_broker_report::LogEpoch;
 
 use super::controller::{BrokerHeartbeat, HeartbeatReply, Intent};
@@ -194,7 +194,7 @@ impl Lifecycle {
     async fn expire_recovery_waits(self: Arc<Self>, incarnation: BrokerRef, registration: Registration) {
         let LogCondition::Bare(bare) = &registration.logs else { return };
         // For each log, the offline replica that it waits for, and for how many consecutive checks it has done so.
-        let mut waits: BTreeMap<(TopicId, PartitionIndex), Option<(BrokerId, u32)>> = bare.iter().map(|log| (*log, None)).collect();
+        let mut waits: BTreeMap<(TopicId, PartitionIndex), Option<(BrokerId, u32)>> = bare.iter().map(|log| (*log, None)).collect_map();
         while !waits.is_empty() {
             let image = self.metadata.image();
             let Some(broker) = image.broker(incarnation.broker).filter(|broker| broker.epoch == incarnation.epoch) else { return };

@@ -15,7 +15,7 @@ use crate::broker::storage::replication::FetcherInbox;
 use crate::client::peer::PeerConnectionClass;
 use crate::log::{AppendError, Log};
 use crate::partition::LeaderCompaction;
-use crate::types::{BrokerId, Clock as _, LeaderEpoch, Offset, Tick};
+use crate::types::{BrokerId, Clock as _, CollectMap as _, LeaderEpoch, Offset, Tick};
 use crate::wire::api::k01_fetch::{FetchResponse, ResponsePartition};
 use crate::wire::api::k02_list_offsets as k02;
 use crate::wire::codec::Records;
@@ -248,7 +248,7 @@ impl Fetcher {
             return !was_full;
         }
         let requested: BTreeMap<Key, PartitionFetch> =
-            keys(&response).into_iter().filter_map(|key| Some((key, *self.session.sent(&key)?))).collect();
+            keys(&response).into_iter().filter_map(|key| Some((key, *self.session.sent(&key)?))).collect_map();
         self.handle_response(response, &requested).await;
         true
     }
@@ -256,7 +256,7 @@ impl Fetcher {
     /// Fetches new partitions outside the session, without a delay and with a small byte limit. Returns `false` on a timeout.
     async fn fetch_fresh(&mut self, fresh: &BTreeSet<Key>) -> bool {
         self.flush().await;
-        let requested: BTreeMap<Key, PartitionFetch> = fresh.iter().filter_map(|key| Some((*key, *self.fetchable.get(key)?))).collect();
+        let requested: BTreeMap<Key, PartitionFetch> = fresh.iter().filter_map(|key| Some((*key, *self.fetchable.get(key)?))).collect_map();
         let limits = self.limits(0);
         let request = self
             .session

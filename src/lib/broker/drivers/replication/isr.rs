@@ -13,7 +13,7 @@ use crate::broker::storage::isr_proposals::IsrProposal;
 use crate::broker::storage::partition::PartitionSet;
 use crate::partition::isr_answer_of;
 use crate::replica::IsrResponse;
-use crate::types::{BrokerId, Clock as _};
+use crate::types::{BrokerId, Clock as _, CollectMap as _};
 
 use super::Replicator;
 
@@ -73,7 +73,7 @@ impl Replicator {
         let changes = batch.iter().map(|proposal| proposal.to_change(&image));
         let results = self.controller.alter_partitions(changes.collect()).await.ok();
         let mut by_partition: BTreeMap<_, _> =
-            results.into_iter().flatten().map(|result| ((result.topic, result.index), result.outcome)).collect();
+            results.into_iter().flatten().map(|result| ((result.topic, result.index), result.outcome)).collect_map();
         let (table, tick) = (self.partitions.table(), self.clock.tick());
         let mut status = BatchOutcome::Settled;
         for IsrProposal { topic, index, leader_epoch, partition_epoch, .. } in batch {

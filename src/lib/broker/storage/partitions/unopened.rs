@@ -7,7 +7,7 @@ use crate::broker::storage::capacity::open_replicas_max;
 use crate::broker::telemetry::notices::FileOperation;
 use crate::controller::ClusterImage;
 use crate::log::Removal;
-use crate::types::{PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::types::{OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use super::checkpoints::CheckpointedOffsets;
 use super::startup::DirectoryScan;
@@ -93,7 +93,7 @@ impl Partitions {
         if missing.is_empty() {
             return;
         }
-        missing.sort_by_key(|replica| (!replica.topic.name.is_internal(), replica.topic.partitions.len()));
+        missing.order_by_key(|replica| (!replica.topic.name.is_internal(), replica.topic.partitions.len()));
         let internal_count = missing.partition_point(|replica| replica.topic.name.is_internal());
         let excess = missing.split_off(self.free_capacity(image).clamp(internal_count, missing.len()));
         let mut is_new = false;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::client::Assignor;
 use crate::client::consumer::protocol::{Subscription, get_partitions, put_partitions};
-use crate::types::{PartitionIndex, TopicName, TopicPartition};
+use crate::types::{CollectMap as _, OrderBy as _, PartitionIndex, TopicName, TopicPartition};
 use crate::wire::codec::{DecodeError, Reader, Version, Wire, Writer};
 
 const V0: Version = Version { number: 0, flexible: false };
@@ -39,8 +39,8 @@ pub(super) fn user_data(assignor: Assignor, owned: &BTreeSet<TopicPartition>, ge
 pub(super) fn assign(assignor: Assignor, members: &[MemberSubscription], partitions_count: &BTreeMap<TopicName, usize>) -> Assignment {
     let mut members: Vec<&MemberSubscription> = members.iter().collect();
     // Static members come first, ordered by instance id, so that they get the same partitions after a restart.
-    members.sort_by_key(|member| (member.instance_id.is_none(), member.instance_id.clone(), member.id.clone()));
-    let mut assignment: Assignment = members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect();
+    members.order_by_key(|member| (member.instance_id.is_none(), member.instance_id.clone(), member.id.clone()));
+    let mut assignment: Assignment = members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect_map();
     match assignor {
         Assignor::Range => range(&members, partitions_count, &mut assignment),
         Assignor::RoundRobin => round_robin(&members, partitions_count, &mut assignment),
@@ -134,7 +134,7 @@ fn claims(
             }
         }
     }
-    best.into_iter().filter_map(|(tp, (_, owner))| Some((tp, owner?))).collect()
+    best.into_iter().filter_map(|(tp, (_, owner))| Some((tp, owner?))).collect_map()
 }
 
 /// Balances the partitions as far as the subscriptions allow, while moving few of them.
@@ -147,7 +147,7 @@ fn sticky(
     let subscribers: BTreeMap<&TopicName, Vec<&str>> = topics
         .keys()
         .map(|topic| (topic, members.iter().filter(|member| subscribes(member, topic)).map(|member| member.id.as_str()).collect()))
-        .collect();
+        .collect_map();
     let mut unassigned: Vec<TopicPartition> = Vec::new();
     for (topic, count) in topics {
         let Some(subscribers) = subscribers.get(topic).filter(|subscribers| !subscribers.is_empty()) else { continue };
@@ -159,7 +159,7 @@ fn sticky(
         }
     }
     // Partitions with the fewest subscribers are assigned first.
-    unassigned.sort_by_key(|tp| subscribers.get(&tp.topic).map_or(0, Vec::len));
+    unassigned.order_by_key(|tp| subscribers.get(&tp.topic).map_or(0, Vec::len));
     for tp in unassigned {
         let Some(subscriber) = least_loaded(subscribers.get(&tp.topic), assignment) else { continue };
         assignment.entry(subscriber).or_default().insert(tp);
@@ -176,7 +176,7 @@ fn least_loaded(subscribers: Option<&Vec<&str>>, assignment: &Assignment) -> Opt
 fn balance(subscribers: &BTreeMap<&TopicName, Vec<&str>>, assignment: &mut Assignment) {
     loop {
         let mut by_load: Vec<String> = assignment.keys().cloned().collect();
-        by_load.sort_by_key(|member| std::cmp::Reverse(assignment.get(member).map_or(0, BTreeSet::len)));
+        by_load.order_by_key(|member| std::cmp::Reverse(assignment.get(member).map_or(0, BTreeSet::len)));
         let step = by_load.iter().find_map(|from| {
             let owned = assignment.get(from)?;
             // The last partitions move first, so that a member keeps its lowest ones, as with the other assignors.

@@ -15,7 +15,7 @@ use crate::client::admin::Membership;
 use crate::client::consumer::millis;
 use crate::client::consumer::protocol::{Subscription, decode_assignment, encode_assignment};
 use crate::client::{Assignor, Client, ClientError, ConnectionSlot, Target, Topics};
-use crate::types::{BrokerId, TopicName, TopicPartition};
+use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::api::k03_metadata::MetadataRequest;
 use crate::wire::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse, RequestProtocol, ResponseMember};
@@ -320,7 +320,7 @@ impl ClassicProtocol {
             tokio::time::sleep(client.config().retry_delay()).await;
             cluster = client.metadata(Topics::Named(&names)).await?;
         }
-        Ok(names.iter().map(|name| (name.clone(), cluster.topics.get(name).map_or(0, |topic| topic.partitions.len()))).collect())
+        Ok(names.iter().map(|name| (name.clone(), cluster.topics.get(name).map_or(0, |topic| topic.partitions.len()))).collect_map())
     }
 
     /// Returns whether the subscribed topics have changed or, on the leader, the partition count of any member's topic.

@@ -12,7 +12,7 @@ use super::{Interrupt, Protocol, is_fenced, random_member_id};
 use crate::client::admin::Membership;
 use crate::client::consumer::millis;
 use crate::client::{Client, ClientError, ConnectionClass, Target, exponential};
-use crate::types::{PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::types::{CollectMap as _, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition, ResponseTopicPartition,
 };
@@ -158,7 +158,7 @@ impl ConsumerProtocol {
     /// Translates the assignment's topic ids to names. Omits topics that are not in the metadata yet.
     async fn resolve_names(&self, target: &[ResponseTopicPartition]) -> Result<(BTreeSet<TopicPartition>, TopicIds), ClientError> {
         let cached_names = || -> BTreeMap<TopicId, TopicName> {
-            self.member.client.cluster().topics.values().filter_map(|topic| Some((topic.id?, topic.name.clone()))).collect()
+            self.member.client.cluster().topics.values().filter_map(|topic| Some((topic.id?, topic.name.clone()))).collect_map()
         };
         let mut names = cached_names();
         // A topic that is revoked entirely may have been recreated. If commits go by name, the caller's next commit must detect that.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::acquired::Origin;
 use super::{AcknowledgeType, PartitionKey, ShareDelivery, ShareEvent, ShareRecords};
 use crate::client::{ClientError, ErrorCode};
-use crate::types::{BrokerId, TopicPartition};
+use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicPartition};
 use crate::wire::api::k78_share_fetch::{
     AcknowledgementBatch, RequestForgottenTopic, RequestPartition, RequestTopic, ResponsePartition, ShareFetchRequest, ShareFetchResponse,
 };
@@ -236,7 +236,7 @@ impl Locks {
 
     fn acquire(&mut self, origin: Origin, mut data: ResponsePartition, check_crcs: bool) -> Result<ShareRecords, ClientError> {
         ClientError::check(|| self.tp.to_string(), data.error_code, data.error_message)?;
-        data.acquired_records.sort_by_key(|range| range.first_offset);
+        data.acquired_records.order_by_key(|range| range.first_offset);
         let batches = data.records.bytes().cloned().unwrap_or_default();
         let records = ShareRecords::decode(&self.tp, origin, batches, &data.acquired_records, check_crcs)?;
         for delivery in records.deliveries() {
@@ -252,7 +252,7 @@ impl Locks {
     /// Returns the renewals or the pending acknowledgements, if there are any, with adjacent ones merged.
     fn send(&mut self, is_renewal: bool) -> Option<Vec<AcknowledgementBatch>> {
         let (count, ranges) = match is_renewal {
-            true => (0, self.renewable.iter().map(|offset| (*offset, (*offset, RENEW))).collect()),
+            true => (0, self.renewable.iter().map(|offset| (*offset, (*offset, RENEW))).collect_map()),
             false => (self.pending_count(), std::mem::take(&mut self.pending)),
         };
         let mut batches: Vec<AcknowledgementBatch> = Vec::new();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::session::{InFlight, Request, Response, Session};
 use super::{AcknowledgeType, PartitionKey, ShareDelivery, ShareEvent};
 use crate::client::{ClientConfig, ClientError, Cluster, ErrorCode};
-use crate::types::{BrokerId, TopicName};
+use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicName};
 use crate::wire::api::k78_share_fetch::ShareFetchRequest;
 use crate::wire::api::k79_share_acknowledge::ShareAcknowledgeRequest;
 
@@ -124,7 +124,7 @@ impl State {
 
     /// Gives each assigned partition to the session with its leader. Returns whether all leaders are known.
     pub fn route(&mut self, cluster: &Cluster, topics: &[TopicName]) -> bool {
-        let mut leaders: BTreeMap<BrokerId, BTreeMap<_, _>> = self.sessions.keys().map(|broker| (*broker, BTreeMap::new())).collect();
+        let mut leaders: BTreeMap<BrokerId, BTreeMap<_, _>> = self.sessions.keys().map(|broker| (*broker, BTreeMap::new())).collect_map();
         self.routing_error = None;
         for name in topics {
             let Some(topic) = cluster.topics.get(name) else {
@@ -179,7 +179,7 @@ impl State {
                 waiting.push((*broker, session));
             }
         }
-        waiting.sort_by_key(|(_, session)| session.fetch_id);
+        waiting.order_by_key(|(_, session)| session.fetch_id);
         for (sessions_left, (broker, session)) in (1..=waiting.len()).rev().zip(waiting) {
             let records_max = free.div_ceil(sessions_left);
             // A session that is still acknowledging keeps its part, because it is the most likely to have more records.

@@ -8,6 +8,7 @@ use csv::ByteRecord;
 use super::table::{RowReader, filled_width, padding_len, without_mark};
 use super::{FieldMapping, NOT_UTF8, UNMARKED_UTF16, Warnings, excerpt};
 use crate::schema::{CellType, Column};
+use crate::types::OrderBy as _;
 
 /// The number of non-blank rows that detection examines.
 const SAMPLE_ROWS: usize = 20;
@@ -200,7 +201,7 @@ impl Sample {
 /// Chooses among delimiters that split the header and the rows equally well. Fails if nothing speaks for one of them.
 fn break_tie<'a>(mut rivals: Vec<&'a Sample>, warnings: &mut Warnings) -> Result<&'a Sample, String> {
     let rank = |sample: &Sample| (Reverse(sample.quotes_count()), sample.has_decimal_commas(), sample.score().1);
-    rivals.sort_by_key(|sample| Reverse(rank(sample)));
+    rivals.order_by_key(|sample| Reverse(rank(sample)));
     let (best, next) = (rivals[0], rivals[1]);
     let [chosen, other] = [best, next].map(|sample| char::from(sample.delimiter).escape_default().to_string());
     if rank(best) == rank(next) {

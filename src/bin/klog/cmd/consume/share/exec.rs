@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use klog::client::{AcknowledgeType, ConsumerRecord, ShareDelivery, ShareRecords};
-use klog::types::{Offset, TopicPartition};
+use klog::types::{CollectMap as _, Offset, TopicPartition};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
@@ -201,7 +201,7 @@ fn set_variables(command: &mut Command, tp: &TopicPartition, record: &ConsumerRe
     let headers: BTreeMap<String, Option<&[u8]>> = record
         .headers
         .map(|header| (format!("{PREFIX}HEADER_{}", String::from_iter(header.key.iter().map(letter))), header.value))
-        .collect();
+        .collect_map();
     let mut free = VARIABLE_BYTES_MAX;
     for (name, value) in [(format!("{PREFIX}KEY"), record.key)].into_iter().chain(headers) {
         if let Some(value) = value.filter(|value| name.len() + value.len() <= free && !value.contains(&0)) {
