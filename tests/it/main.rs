@@ -94,6 +94,7 @@ mod quorum;
 mod raw;
 mod registry;
 mod replication;
+mod request_faults;
 mod sandbox;
 mod serve;
 mod share_groups;
