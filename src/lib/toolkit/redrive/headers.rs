@@ -1,6 +1,6 @@
 //! Parses the error headers that Spring Kafka, Kafka Connect, Kafka Streams (KIP-1034) and share groups (KIP-1191) add to a dead letter.
 
-use crate::client::Headers;
+use crate::client::Header;
 use crate::toolkit::format::record::HeaderView;
 
 /// The prefixes of all headers that describe a failure, and not the record.
@@ -50,7 +50,7 @@ enum Field {
 
 impl<'a> ErrorHeaders<'a> {
     /// Each failure appends its headers, so the last one of each name wins, and the framework that named a topic last.
-    pub fn parse(headers: Headers<'a>) -> ErrorHeaders<'a> {
+    pub fn parse(headers: impl Iterator<Item = Header<'a>>) -> ErrorHeaders<'a> {
         let mut all = [ErrorHeaders::default(); 5];
         let mut last = None;
         for header in headers {

@@ -8,7 +8,7 @@ use super::headers::{ErrorHeaders, is_error_header};
 use super::ledger::Ledger;
 use super::originals::{Contents, Originals};
 use super::{Redrive, RedriveOutcome, at_record, cannot_redrive, index_of, missing_original, read_records, recorded_partition};
-use crate::client::{ClientError, ConsumerRecord, DeliveryReport, Header, NewRecord, Producer, TopicWriter};
+use crate::client::{ClientError, ConsumerRecord, DeliveryReport, ErrorCode, Header, NewRecord, Producer, TopicWriter};
 use crate::toolkit::copy::stall::StallMonitor;
 use crate::toolkit::copy::{Burst, COMMIT_INTERVAL, push};
 use crate::toolkit::format::text::count_of;
@@ -29,7 +29,7 @@ struct Run<'a> {
     ledger_writer: TopicWriter,
     originals: Originals<'a>,
     /// The first failed delivery. It explains why the transaction cannot commit.
-    failure: &'a OnceLock<(TopicPartition, ClientError)>,
+    failure: &'a OnceLock<ClientError>,
     /// The offsets that the open transaction has passed, by partition index.
     uncommitted: Vec<Range<Offset>>,
     uncommitted_records: u64,
@@ -62,7 +62,7 @@ impl Redrive {
         let shared = Arc::clone(&failure);
         let on_delivery = move |report: &DeliveryReport| {
             if let Err(error) = report.outcome() {
-                shared.get_or_init(|| (report.tp().clone(), error.duplicate()));
+                shared.get_or_init(|| error.duplicate());
             }
         };
         let producer = endpoint.wait(Producer::transactional(endpoint.client, ledger.tp.topic.as_str(), on_delivery))?;
@@ -98,7 +98,7 @@ impl Redrive {
         result.map(|()| outcome).map_err(|error| {
             let stopped = format!("stopped after sending {}", count_of(outcome.sent, "record"));
             match error.client_error() {
-                Some(ClientError::Fenced { .. }) => {
+                Some(cause) if is_fenced(cause) => {
                     let message = format!("{stopped}: another redrive of '{}' has started, or the transaction timed out", self.source.name);
                     ToolError { message, ..error }.hint("once no other run is active, run the command again to send what is left")
                 }
@@ -148,17 +148,19 @@ impl Run<'_> {
 
     fn send_record(&mut self, tp: &TopicPartition, record: &ConsumerRecord<'_>) -> Result<(), ToolError> {
         let failed = |error| at_record(error, tp, record.offset);
-        let errors = ErrorHeaders::parse(record.headers);
+        let mut headers: Vec<Header<'_>> = record.headers.collect();
+        let errors = ErrorHeaders::parse(headers.iter().copied());
         let index = self.plan.target_index(&errors).ok_or_else(|| failed(cannot_redrive("it has changed since the preview")))?;
         let partition = recorded_partition(&errors, &self.plan.targets[index]).map_err(failed)?;
-        let is_kept = |header: &Header<'_>| !is_error_header(header.key);
-        let (key, value, headers): (_, _, Vec<Header<'_>>) = match self.originals.contents(record, &errors)? {
-            Contents::Own | Contents::OwnWithoutHeaders => (record.key, record.value, record.headers.filter(is_kept).collect()),
+        let (key, value) = match self.originals.contents(record, &errors)? {
+            Contents::Own | Contents::OwnWithoutHeaders => (record.key, record.value),
             Contents::Original(original) => {
-                (original.key.as_deref(), original.value.as_deref(), original.headers().filter(is_kept).collect())
+                headers = original.headers().collect();
+                (original.key.as_deref(), original.value.as_deref())
             }
             Contents::Missing(reason) => return Err(failed(missing_original(&reason))),
         };
+        headers.retain(|header| !is_error_header(header.key));
         // The record gets the current time. With its old timestamp, the target could reject it or delete it before it is consumed.
         let new = NewRecord { key, value, headers: &headers, timestamp: None, partition };
         self.writers[index].set_compression(record.batch.compression);
@@ -180,12 +182,17 @@ impl Run<'_> {
             }
         }
         self.stall.wait_for_all(self.producer.flush())??;
-        if let Some((tp, error)) = self.failure.get() {
-            return Err(ToolError::from(error.duplicate()).context(format!("cannot write to {tp}")));
+        if let Some(error) = self.failure.get() {
+            return Err(error.duplicate().into());
         }
         self.endpoint.wait(self.producer.commit())?;
         self.outcome.sent += std::mem::take(&mut self.uncommitted_records);
         self.began = Instant::now();
         Ok(())
     }
+}
+
+/// A partition leader reports a fenced producer with its own error code.
+fn is_fenced(error: &ClientError) -> bool {
+    matches!(error, ClientError::Fenced { .. }) || matches!(error.code(), Some(ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced))
 }

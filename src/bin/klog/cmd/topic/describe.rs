@@ -34,7 +34,7 @@ struct DescribeArgs {
     /// Fails if the cluster has no controller, because the brokers then cannot tell which nodes are down.
     #[arg(long, value_name = "STATE")]
     health: Option<Health>,
-    /// Also list the groups that read each topic, with their lag
+    /// Also list the groups that read each topic, and their lag
     ///
     /// A group reads a topic if it has a committed offset, an assigned partition or a subscription there.
     #[arg(long)]
