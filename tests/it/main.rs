@@ -22,6 +22,7 @@ mod cli_mirror_progress;
 mod cli_mirror_schemas;
 mod cli_offline_replicas;
 mod cli_old_brokers;
+mod cli_on_call;
 mod cli_optional_apis;
 mod cli_pages;
 mod cli_partial_results;
