@@ -250,7 +250,9 @@ public class JavaClients {
         });
         try { check("share group (KIP-932)", (Body) Class.forName("ShareGroup").getDeclaredConstructor().newInstance()); } catch (ClassNotFoundException e) { /* not compiled: the client is older */ }
         int ok = 0, bad = 0;
-        System.out.println("broker " + broker + "; kafka-clients " + org.apache.kafka.common.utils.AppInfoParser.getVersion() + ", java " + System.getProperty("java.version"));
+        var build = new Properties();
+        build.load(JavaClients.class.getResourceAsStream("/kafka/kafka-version.properties"));
+        System.out.println("broker " + broker + "; kafka-clients " + build.get("version") + ", java " + System.getProperty("java.version"));
         for (Check c : checks) {
             if (!c.title.contains(only)) continue;
             if (skips.containsKey("java: " + c.title)) { System.out.println("SKIP java: " + c.title + " -- " + skips.get("java: " + c.title)); continue; }

@@ -104,11 +104,13 @@ public class StreamsApp {
         if (e == null) { ok++; System.out.println("PASS streams: " + title + s); } else { bad++; String m = e.toString().replaceAll("\\s+", " "); System.out.println("FAIL streams: " + title + s + " -- " + m.substring(0, Math.min(300, m.length()))); }
     }
 
-    public static void main(String[] args) {
+    public static void main(String[] args) throws Exception {
         broker = args[0];
         for (int i = 1; i < args.length; i++) if (args[i].equals("--rf")) rf = Short.parseShort(args[++i]);
         admin = Admin.create(props());
-        System.out.println("broker " + broker + "; kafka-streams " + org.apache.kafka.common.utils.AppInfoParser.getVersion() + ", java " + System.getProperty("java.version"));
+        var build = new Properties();
+        build.load(StreamsApp.class.getResourceAsStream("/kafka/kafka-version.properties"));
+        System.out.println("broker " + broker + "; kafka-streams " + build.get("version") + ", java " + System.getProperty("java.version"));
         check("word count, exactly once", () -> {
             get(admin.createTopics(List.of(new NewTopic(in, 2, rf), new NewTopic(out, 2, rf))).all());
             count();
