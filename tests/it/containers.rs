@@ -178,6 +178,18 @@ fn three_nodes_with_either_prefix() {
 }
 
 #[test]
+fn broker_with_two_client_listeners_replaces_a_dedicated_controller() {
+    let variables = "KLOG_CLUSTER_SECRET=s3cret
+        KAFKA_NODE_ID=4
+        KAFKA_PROCESS_ROLES=broker
+        KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:%1,PLAINTEXT_HOST://127.0.0.1:%0
+        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT
+        KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
+        KAFKA_CONTROLLER_QUORUM_VOTERS=4@127.0.0.1:%2";
+    Host::new().start(variables).serves_a_group("");
+}
+
+#[test]
 fn confluent_with_zookeeper_derives_its_listeners() {
     let host = Host::new().start(
         "KAFKA_BROKER_ID=1

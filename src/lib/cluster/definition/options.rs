@@ -10,7 +10,7 @@ use crate::client::{LoginMechanism, Mechanism};
 use crate::cluster::security::credentials::{BROKER_KEYSTORE, JWKS};
 use crate::cluster::security::issuer;
 use crate::cluster::system::spawn;
-use crate::cluster::{ClusterError, ClusterState, NodeState, Service};
+use crate::cluster::{ClusterError, ClusterState, ComposeProject, NodeState, PublishedListener, Service};
 use crate::types::CollectMap as _;
 
 pub(in crate::cluster) const MECHANISMS: &str = "sasl.enabled.mechanisms";
@@ -29,6 +29,10 @@ pub struct Options {
     pub expose: Option<String>,
     /// The services to run, each with its port if one was requested.
     pub services: BTreeMap<Service, Option<u16>>,
+    /// The Compose project that defines the cluster.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compose: Option<ComposeProject>,
 }
 
 /// A validated change to [`Options`].
@@ -45,6 +49,9 @@ pub enum OptionChange {
     With(Service, Option<u16>),
     /// Removes a service.
     Without(Service),
+    /// Sets the Compose project, or detaches the cluster from it.
+    #[doc(hidden)]
+    Compose(Option<ComposeProject>),
 }
 
 impl OptionChange {
@@ -118,7 +125,25 @@ impl Options {
                 *saved = port.or(*saved).filter(|port| *port != 0);
             }
             OptionChange::Without(service) => drop(self.services.remove(service)),
+            OptionChange::Compose(project) => {
+                let was_secured = self.has_secured_project();
+                let saved = std::mem::replace(&mut self.compose, project.clone()).unwrap_or_default();
+                let Some(project) = &mut self.compose else { return };
+                project.keep_ports(&saved);
+                if project.is_secured || was_secured {
+                    let mechanism = LoginMechanism::of_name(Mechanism::Sha256.name()).filter(|_| project.is_secured);
+                    self.apply(&OptionChange::Sasl(mechanism));
+                }
+            }
         }
+    }
+
+    pub(in crate::cluster) fn has_secured_project(&self) -> bool {
+        self.compose.as_ref().is_some_and(|project| project.is_secured)
+    }
+
+    pub(in crate::cluster) fn published_listeners(&self, node: &NodeState) -> Vec<&PublishedListener> {
+        self.compose.iter().flat_map(|project| &project.listeners).filter(|listener| listener.node == node.id().get()).collect()
     }
 
     /// Returns the `security.protocol` of the client listeners.
@@ -153,14 +178,35 @@ impl Options {
             configs.push(("sasl.oauthbearer.expected.issuer", issuer::ISSUER.to_owned()));
             configs.push(("sasl.oauthbearer.expected.audience", issuer::AUDIENCE.to_owned()));
         }
-        if let Some(host) = &self.expose {
-            let protocol = self.protocol();
-            configs
-                .push(("listeners", format!("{protocol}://fd:{},EXPOSED://fd:{}", spawn::CLIENT_LISTENER_FD, spawn::EXPOSED_LISTENER_FD)));
-            configs.push(("advertised.listeners", format!("EXPOSED://{host}:{}", node.exposed_port.unwrap_or(0))));
-            configs.push((PROTOCOL_MAP, format!("EXPOSED:{protocol}")));
+        configs.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(self.listener_configs(node)).collect_map()
+    }
+
+    /// The configs of the listeners that follow the client listener: the exposed one, then the published ones.
+    fn listener_configs(&self, node: &NodeState) -> Vec<(String, String)> {
+        let (protocol, published) = (self.protocol(), self.published_listeners(node));
+        let mut configs = Vec::new();
+        let mut more: Vec<(&str, &str, String)> = Vec::new();
+        more.extend(self.expose.iter().map(|host| ("EXPOSED", protocol, format!("{host}:{}", node.exposed_port.unwrap_or(0)))));
+        for listener in &published {
+            let protocol = if self.has_secured_project() { listener.protocol.as_str() } else { protocol };
+            more.push((listener.name.as_str(), protocol, listener.address()));
+            let prefix = format!("listener.name.{}.", listener.name.to_ascii_lowercase());
+            configs.extend(listener.configs.iter().map(|(key, value)| (format!("{prefix}{key}"), value.clone())));
         }
-        configs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect_map()
+        if more.is_empty() {
+            return configs;
+        }
+        // A published listener may be named after the client listener's protocol.
+        let (first, mut protocols) = if published.is_empty() { (protocol, Vec::new()) } else { ("KLOG", vec![format!("KLOG:{protocol}")]) };
+        let (mut listeners, mut advertised) = (vec![format!("{first}://fd:{}", spawn::CLIENT_LISTENER_FD)], Vec::new());
+        for ((name, protocol, address), descriptor) in more.into_iter().zip(spawn::EXPOSED_LISTENER_FD..) {
+            listeners.push(format!("{name}://fd:{descriptor}"));
+            advertised.push(format!("{name}://{address}"));
+            protocols.push(format!("{name}:{protocol}"));
+        }
+        let lists = [("listeners", listeners), ("advertised.listeners", advertised), (PROTOCOL_MAP, protocols)];
+        configs.extend(lists.map(|(key, list)| (key.to_owned(), list.join(","))));
+        configs
     }
 }
 
@@ -178,9 +224,15 @@ impl ClusterState {
 
     pub(in crate::cluster) fn change_options(&mut self, changes: &[OptionChange]) -> Result<(), ClusterError> {
         let listeners = |options: &Options| (options.tls, options.sasl.clone(), options.expose.clone());
-        let before = listeners(&self.options);
+        let before = self.options.clone();
         changes.iter().for_each(|change| self.options.apply(change));
-        if listeners(&self.options) != before && !self.living().is_empty() {
+        let is_changed = |node: &NodeState| before.published_listeners(node) != self.options.published_listeners(node);
+        if self.nodes.iter().any(is_changed) && !self.living().is_empty() {
+            return Err(
+                self.invalid("cannot change the listeners of a compose file while nodes are running; run 'klog cluster down' first")
+            );
+        }
+        if listeners(&self.options) != listeners(&before) && !self.living().is_empty() {
             return Err(self.invalid("cannot change tls, sasl or expose while nodes are running; run 'klog cluster down' first"));
         }
         let is_secured = self.options.tls || self.options.sasl.is_some();

@@ -226,7 +226,8 @@ impl Cluster {
         if let Some(before) = before {
             self.check_service_ports()?;
             // A service reads the brokers, credentials and the URLs of earlier services only at its start.
-            let connection = |state: &ClusterState| (state.brokers(), state.security(), state.options.expose.clone());
+            let connection =
+                |state: &ClusterState| (state.brokers(), state.security(), state.options.expose.clone(), state.options.compose.clone());
             let is_current = |service: &Service| {
                 connection(before) == connection(&self.state) && before.options.services.get(service) == wanted.get(service)
             };
@@ -270,6 +271,7 @@ impl Cluster {
         let flags = ["--listen", &address.to_string()];
         let mut args: Vec<OsString> = ["klog"].iter().chain(service.spec().subcommand).chain(&flags).map(OsString::from).collect();
         args.extend(self.state.launcher_flags().map(OsString::from));
+        args.extend(self.compose_flag(service).map(OsString::from));
         self.home.remove_file(&out)?;
         let process = spawn::spawn_service(program, &self.home, &self.state, &args, [&self.home.folder().join(&out), &log]);
         let process = process.map_err(io_error_at(program))?;
@@ -291,6 +293,17 @@ impl Cluster {
         self.home
             .write_record(service, &Record { process, wanted: DesiredState::Running, address, path, directory_inode: self.home.inode() })?;
         credentials::write_client_files(&self.home, &self.state)
+    }
+
+    /// The flag that makes a service behave like the container that it replaces.
+    fn compose_flag(&self, service: Service) -> Option<&'static str> {
+        let project = self.state.options.compose.as_ref()?;
+        match service {
+            Service::Issuer => None,
+            // The project's registry asks for no password, even if its brokers do.
+            Service::Registry => (project.is_secured && self.state.options.expose.is_none()).then_some("--no-auth"),
+            Service::Console => project.console_is_read_only.then_some("--read-only"),
+        }
     }
 
     /// Uses the requested port, or else the first free one of the previous port, the usual port and any port.

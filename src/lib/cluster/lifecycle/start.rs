@@ -240,7 +240,10 @@ type Sockets = (BrokerId, Vec<BoundPort>);
 /// nodes and their clients know the old one.
 async fn bind_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Sockets>, ClusterError> {
     let all_down = state.living().is_empty();
-    let reserved = state.nodes.iter().flat_map(|node| [node.port, node.internal_port, node.exposed_port.unwrap_or(0)]).collect();
+    let mut reserved: BTreeSet<u16> =
+        state.nodes.iter().flat_map(|node| [node.port, node.internal_port, node.exposed_port.unwrap_or(0)]).collect();
+    reserved.extend(state.options.compose.iter().flat_map(|project| &project.listeners).map(|listener| listener.port));
+    reserved.extend(state.options.services.values().flatten());
     let exposed_ip = state.options.exposed_ip();
     let mut bound = Vec::new();
     for id in ids {
@@ -258,7 +261,14 @@ async fn bind_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> 
         let port = if all_down { usual.or(node.exposed_port) } else { node.exposed_port.or(usual) }.unwrap_or(0);
         let exposed = exposed_ip.map(|ip| bind_port(ip, port, true, &reserved, &format!("exposed listener of node {id}"))).transpose()?;
         node.exposed_port = exposed.as_ref().map(|exposed| exposed.port);
-        bound.push((*id, [clients, nodes].into_iter().chain(exposed).collect()));
+        let mut sockets: Vec<BoundPort> = [clients, nodes].into_iter().chain(exposed).collect();
+        for listener in state.options.compose.iter_mut().flat_map(|project| project.listeners_mut(*id)) {
+            let what = format!("listener {} of node {id}", listener.name);
+            let socket = bind_port(HOST, listener.port, all_down && !listener.port_fixed, &reserved, &what)?;
+            listener.port = socket.port;
+            sockets.push(socket);
+        }
+        bound.push((*id, sockets));
     }
     // The starting nodes need the inter-broker ports of all others. If the state file was lost and rebuilt from the data directories, those
     // ports are 0. Each socket is held until all ports are chosen, so that no port is chosen twice.

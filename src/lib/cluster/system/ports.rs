@@ -24,7 +24,7 @@ const ADVANCE_INTERVAL: Duration = Duration::from_millis(10);
 /// The most intervals that [`release_for_later`] waits.
 const WAIT_INTERVALS_MAX: u32 = 100;
 /// The lowest descriptor for a bound socket. See [`BoundPort::fd`].
-const DESCRIPTOR_MIN: i32 = 10;
+const DESCRIPTOR_MIN: i32 = 14;
 
 /// A listening socket that is not served yet. Connections queue until a node takes it over, and are refused once it is dropped.
 #[derive(Debug)]

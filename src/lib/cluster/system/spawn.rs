@@ -20,6 +20,7 @@ use super::ports::BoundPort;
 use super::process::{self, Process};
 use crate::cluster::definition::options::MECHANISMS;
 use crate::cluster::security::credentials;
+use crate::cluster::store::home::random_secret;
 use crate::cluster::{ClusterError, ClusterState, Home, NodeState, VARIABLE};
 use crate::config::{self, Key};
 pub use crate::fault::NODE_OF;
@@ -27,6 +28,8 @@ use crate::types::CollectMap as _;
 
 /// The variable that passes the cluster secret to a node.
 const SECRET: &str = "KLOG_CLUSTER_SECRET";
+/// The variable that passes sensitive broker configs to a node, as a JSON object.
+pub const SENSITIVE_CONFIGS: &str = "KLOG_CLUSTER_SENSITIVE_CONFIGS";
 /// The marker variable of a service.
 pub const SERVICE_OF: &str = "KLOG_CLUSTER_SERVICE_OF";
 /// The variable that identifies the owner of a temporary cluster. Nodes and services exit when that process does.
@@ -35,7 +38,7 @@ pub const OWNER: &str = "KLOG_CLUSTER_OWNER";
 pub const CLIENT_LISTENER_FD: i32 = 3;
 /// The descriptor of a node's inter-broker listener.
 pub const INTERNAL_LISTENER_FD: i32 = 4;
-/// The descriptor of the listener for containers, if there is one.
+/// The descriptor of the listener for containers, if there is one. The listeners of a Compose project follow it or take its place.
 pub const EXPOSED_LISTENER_FD: i32 = 5;
 /// How much of a failed node's log is shown, in bytes.
 const SHOWN_BYTES_MAX: usize = 4096;
@@ -57,6 +60,9 @@ pub fn spawn(params: &SpawnParams<'_>, state: &ClusterState, node: &NodeState, s
     // Secrets go in the environment, because any user can read a command line.
     let mut environment = with_markers(std::env::vars_os().collect_map(), NODE_OF, params.home, state);
     environment.insert(SECRET.into(), params.secret.into());
+    let mut sensitive = state.options.broker_configs(node);
+    sensitive.retain(|name, _| is_sensitive(name));
+    environment.insert(SENSITIVE_CONFIGS.into(), serde_json::json!(sensitive).to_string().into());
     let mut args = arguments(state, node);
     if state.options.sasl.is_some() {
         args.extend(["--first-user", credentials::USER].map(OsString::from));
@@ -69,8 +75,11 @@ pub fn spawn(params: &SpawnParams<'_>, state: &ClusterState, node: &NodeState, s
 /// Starts the process of a service. `output` names the files for stdout and stderr.
 pub fn spawn_service(program: &Path, home: &Home, state: &ClusterState, args: &[OsString], output: [&Path; 2]) -> io::Result<Process> {
     let mut environment = with_markers(client_environment(home), SERVICE_OF, home.folder(), state);
-    if let Some(token) = home.console_token().filter(|_| state.options.sasl.is_some()) {
+    let needs_token = state.options.compose.as_ref().is_some_and(|project| project.console_needs_token);
+    if let Some(token) = home.console_token().filter(|_| needs_token || state.options.sasl.is_some()) {
         environment.entry("KLOG_CONSOLE_TOKEN".into()).or_insert(token.into());
+    } else if needs_token {
+        environment.entry("KLOG_CONSOLE_TOKEN".into()).or_insert(random_secret()?.into());
     }
     spawn_detached(program, args, &environment, output, &[])
 }
@@ -150,9 +159,13 @@ impl ClusterState {
             settings.insert(MECHANISMS.to_owned(), Vec::from_iter(mechanisms).join(","));
         }
         // Any user can read a command line. A PEM key store needs no password.
-        settings.retain(|name, _| !config::start_key(name).is_some_and(Key::is_sensitive));
+        settings.retain(|name, _| !is_sensitive(name));
         settings
     }
+}
+
+fn is_sensitive(name: &str) -> bool {
+    config::start_key(name).is_some_and(Key::is_sensitive)
 }
 
 type Variables = BTreeMap<OsString, OsString>;

@@ -1,20 +1,25 @@
 //! The flags that `klog cluster up` and `run` share, which define a local cluster.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::PathBuf;
 
-use klog::cluster::{Description, Environment, NODES_MAX, OptionChange};
+use klog::cluster::{DEFAULT_NAME, Description, Environment, Home, NODES_MAX, OptionChange, PortChoice, named_by_environment};
 use klog::config;
 
+use super::compose::{self, Project, Summary};
+use super::{NamedClusterArgs, select_home};
 use crate::args::items;
+use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
 
 #[derive(clap::Args)]
 pub struct DefinitionArgs {
-    /// Read the cluster definition from a YAML file
+    /// Read a cluster.yaml or a Docker Compose file
+    ///
+    /// Repeat it for Compose files that override the first.
     #[arg(short, long)]
-    file: Option<String>,
+    file: Vec<PathBuf>,
     /// Require TLS, with a generated CA and certificate
     #[arg(long)]
     tls: bool,
@@ -43,11 +48,17 @@ pub struct DefinitionArgs {
 
 impl DefinitionArgs {
     pub fn has_file(&self) -> bool {
-        self.file.is_some()
+        !self.file.is_empty()
     }
 
-    /// Reads the file of `-f`, applies the option flags on top of it, and resolves the secrets in it.
+    /// Like [`Self::load_with_ports`], with free ports instead of those that a Compose file publishes.
     pub fn load(&self, out: Output) -> Result<(Description, Environment), Failure> {
+        self.load_with_ports(Some(PortChoice::Auto), out).map(|(description, environment, _)| (description, environment))
+    }
+
+    /// Reads the files of `-f`, applies the option flags on top of them, and resolves the secrets in them. `port` replaces the ports of a
+    /// Compose file.
+    pub fn load_with_ports(&self, port: Option<PortChoice>, out: Output) -> Result<(Description, Environment, Option<Summary>), Failure> {
         let mut changes = Vec::from_iter(self.tls.then_some(OptionChange::Tls(true)));
         let mut add = |flag: &str, values: Vec<&str>, parse: fn(&str) -> Result<OptionChange, String>| {
             let parsed: Result<Vec<_>, _> = values.into_iter().map(parse).collect();
@@ -57,11 +68,18 @@ impl DefinitionArgs {
         add("expose", Vec::from_iter(self.expose.as_deref()), OptionChange::expose)?;
         add("with", self.with.iter().flat_map(|list| items(list)).collect(), OptionChange::with)?;
         add("without", self.without.iter().flat_map(|list| items(list)).collect(), OptionChange::without)?;
-        let (description, mut environment) =
-            self.file.as_ref().map(|file| Environment::read(Path::new(file))).transpose()?.unwrap_or_default();
-        environment.changes.extend(changes);
+        if let Some((first, overrides)) = compose_files(&self.file)? {
+            let (mut description, mut environment, summary) =
+                compose::load(first, overrides, &compose::Flags { port, changes: &changes }, out)?;
+            let by_flag = self.broker_configs(BTreeMap::new())?;
+            description.nodes.iter_mut().flatten().for_each(|node| node.settings.retain(|key, _| !by_flag.contains_key(key)));
+            environment.changes.extend(changes);
+            return Ok((description, environment, Some(summary)));
+        }
+        let (description, mut environment) = self.file.first().map(|file| Environment::read(file)).transpose()?.unwrap_or_default();
+        environment.changes.extend(self.has_file().then_some(OptionChange::Compose(None)).into_iter().chain(changes));
         super::secrets::resolve(&mut environment, out)?;
-        Ok((description, environment))
+        Ok((description, environment, None))
     }
 
     /// Applies `--set` on top of the broker configs from the file.
@@ -70,6 +88,39 @@ impl DefinitionArgs {
             config::set(&mut configs, assignment).map_err(|error| Failure::usage(error.to_string()))?;
         }
         Ok(configs)
+    }
+}
+
+/// Selects an existing cluster by its name or by the file that defines it.
+#[derive(clap::Args)]
+pub struct DefinedClusterArgs {
+    #[command(flatten)]
+    named: NamedClusterArgs,
+    /// Select the cluster of a cluster.yaml or Compose file
+    #[arg(short, long)]
+    file: Vec<PathBuf>,
+}
+
+impl DefinedClusterArgs {
+    pub fn home(&self, ctx: &Context) -> Result<Home, Failure> {
+        let Some(file) = self.file.first() else { return self.named.home(ctx) };
+        let Some((first, overrides)) = compose_files(&self.file)? else {
+            let name = Environment::read(file)?.0.name.or_else(named_by_environment).unwrap_or_else(|| DEFAULT_NAME.to_owned());
+            return select_home(Some(self.named.name()?.unwrap_or(&name)), ctx.out);
+        };
+        let project = Project::read(first, overrides)?;
+        let home = select_home(Some(self.named.name()?.unwrap_or(&project.name)), ctx.out)?;
+        compose::check_owner(&home, &project.directory)?;
+        Ok(home)
+    }
+}
+
+/// Splits the files of `-f` into the first and the others, if they are Compose files.
+fn compose_files(files: &[PathBuf]) -> Result<Option<(&PathBuf, &[PathBuf])>, Failure> {
+    match files {
+        _ if files.iter().any(|file| compose::is_compose_file(file)) => Ok(files.split_first()),
+        [] | [_] => Ok(None),
+        _ => Err(Failure::usage("-f can be repeated only for Docker Compose files")),
     }
 }
 

@@ -3,18 +3,22 @@
 use klog::cluster::Cluster;
 use serde_json::json;
 
-use super::{NamedClusterArgs, interruptible, runtime};
+use super::definition::DefinedClusterArgs;
+use super::{interruptible, runtime};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::output::report::format_nodes;
 
 pub fn command() -> Subcommand {
     Subcommand::new("down", "Stop a local cluster and keep its data", run)
-        .examples(&[("klog cluster down", "Stop the cluster; 'klog cluster up' starts it again")])
+        .examples(&[
+            ("klog cluster down", "Stop the cluster; 'klog cluster up' starts it again"),
+            ("klog cluster down -f docker-compose.yml", "Stop the cluster of a Compose project"),
+        ])
         .scope(Scope::LocalCluster)
 }
 
-fn run(args: NamedClusterArgs, ctx: &Context) -> anyhow::Result<()> {
+fn run(args: DefinedClusterArgs, ctx: &Context) -> anyhow::Result<()> {
     let (out, home) = (ctx.out, args.home(ctx)?);
     let (name, stopped) = runtime()?.block_on(interruptible(out, "stopping the nodes", async {
         let mut cluster = Cluster::open(&home).await?;

@@ -7,7 +7,8 @@ use klog::cluster::{Cluster, ClusterState, Home, NodeStatus, Partitions, Role, S
 use klog::inspect::awaiting_repair;
 use serde_json::{Value, json};
 
-use super::{NamedClusterArgs, runtime, services};
+use super::definition::DefinedClusterArgs;
+use super::{runtime, services};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::hints::Hint;
@@ -21,7 +22,7 @@ const HEADERS: &[&str] = &["node", "pid", "address", "state", "role", "leader of
 #[derive(clap::Args)]
 struct StatusArgs {
     #[command(flatten)]
-    cluster: NamedClusterArgs,
+    cluster: DefinedClusterArgs,
     /// Refresh every second
     #[arg(long)]
     watch: bool,
@@ -74,6 +75,9 @@ fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyh
     let rows = rows.map(|row| row.into_iter().take(columns).collect()).collect::<Vec<_>>();
     out.table(&HEADERS[..columns], &rows)?;
     services::note_access(state, out);
+    for listener in state.nodes.iter().flat_map(|node| state.published_listeners(node)) {
+        out.info(format!("node {} publishes listener {} at {}", listener.node, listener.name, listener.address()));
+    }
     for node in &status.nodes {
         let (id, damaged) = (node.node.id(), awaiting_repair(&node.node.data));
         if !damaged.is_empty() {

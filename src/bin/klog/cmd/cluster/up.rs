@@ -14,6 +14,7 @@ use klog::config::{self, ConfigError};
 use klog::toolkit::topic_config::lower_defaults;
 use serde_json::json;
 
+use super::compose::{self, Summary};
 use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};
 use super::run::{exit_status_suffix, log_tail_suffix};
 use super::{current_exe, interruptible_by, merge_names, nodes, parse_port, runtime, services, status, with_unset_hint};
@@ -64,6 +65,9 @@ struct UpArgs {
     /// Remove a saved broker config (repeatable)
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
+    /// Only show what a Compose file would start
+    #[arg(long)]
+    dry_run: bool,
 }
 
 pub fn command() -> Subcommand {
@@ -75,7 +79,9 @@ pub fn command() -> Subcommand {
              Ctrl-C stops it immediately. The data is kept for the next 'klog cluster up'.\n\n\
              If the cluster is already running, its ports stay the same, missing topics are created, and config changes take effect at \
              the next restart. If it was down, leadership returns to the preferred replicas.\n\n\
-             Keys of the YAML file (-f):\n\
+             With a Docker Compose file (-f), klog starts its brokers, schema registry and UI on their published ports, and creates its \
+             topics. It needs no Docker and runs nothing from the file. A table shows what happens to each service.\n\n\
+             Keys of a cluster.yaml (-f):\n\
              name      cluster name\n\
              nodes     a count, or a list of {id, port, settings}\n\
              port      port of the first node\n\
@@ -96,6 +102,7 @@ pub fn command() -> Subcommand {
             ("klog cluster up -n 5 --name big --port auto -d", "Start a second cluster with five nodes on free ports"),
             ("klog cluster up -d --tls --sasl SCRAM-SHA-512 --with registry", "Start a secured cluster with a schema registry"),
             ("klog cluster up -f cluster.yaml", "Start the cluster defined in a file, in the foreground"),
+            ("klog cluster up -d -f docker-compose.yml", "Start the Kafka services of a Compose project, without Docker"),
         ])
         .scope(Scope::LocalCluster)
         .complete("name", Names::None)
@@ -104,8 +111,14 @@ pub fn command() -> Subcommand {
 
 fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let (description, environment) = args.definition.load(out)?;
-    let plan = plan(&args, description, out)?;
+    let (description, environment, mut summary) = args.definition.load_with_ports(args.port, out)?;
+    let plan = plan(&args, description, summary.as_ref(), out)?;
+    match &summary {
+        Some(summary) if args.dry_run => return Ok(print_plan(&plan, summary, out)?),
+        Some(summary) => summary.check_ports(&plan.home)?,
+        None if args.dry_run => return Err(Failure::usage("--dry-run needs a Docker Compose file: add -f docker-compose.yml").into()),
+        None => {}
+    }
     warn_ignored_configs(&plan, out);
     let saved_state = plan.home.read().ok().flatten();
     let detach = args.detach;
@@ -120,7 +133,8 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
                 true => error,
                 false => with_unset_hint(error, &plan.home, retry_command),
             })?;
-        match print_started(&up, &plan.home, start_time.elapsed(), out) {
+        summary.iter_mut().for_each(|summary| summary.set_addresses(&plan.home, up.cluster.state()));
+        match print_started(&up, &plan.home, summary.as_ref(), start_time.elapsed(), out) {
             // Do not exit here, because a foreground cluster would then keep running.
             Err(error) if !detach => out.warn(format!("cannot print the broker addresses: {error}")),
             result => result?,
@@ -149,11 +163,11 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         // Release the cluster's lock, so that `klog cluster kill` and others can change it.
         drop(up);
-        if detach { Ok(()) } else { run_in_foreground(&plan.home, &state, ends, out).await }
+        if detach { Ok(()) } else { run_in_foreground(&plan.home, &state, summary.as_ref(), ends, out).await }
     })
 }
 
-fn plan(args: &UpArgs, mut description: Description, out: Output) -> anyhow::Result<Plan> {
+fn plan(args: &UpArgs, mut description: Description, compose: Option<&Summary>, out: Output) -> anyhow::Result<Plan> {
     let from_environment = cluster::named_by_environment();
     let name = match (merge_names(args.cluster.as_deref(), args.name.as_deref())?.map(str::to_owned).or(description.name), from_environment)
     {
@@ -167,11 +181,20 @@ fn plan(args: &UpArgs, mut description: Description, out: Output) -> anyhow::Res
         }
         (named, from_environment) => named.or(from_environment).unwrap_or_else(|| DEFAULT_NAME.to_owned()),
     };
-    let home = Home::named(&name)?;
+    let home = Home::named(&name).map_err(|error| match compose {
+        Some(_) if matches!(error, cluster::ClusterError::Name { .. }) => Failure::from(error).hint("choose one with --name"),
+        Some(_) | None => error.into(),
+    })?;
+    if let Some(summary) = compose {
+        compose::check_owner(&home, &summary.directory)?;
+        if args.nodes.is_some() {
+            return Err(Failure::usage("-n conflicts with a Compose file, which defines the brokers").into());
+        }
+    }
     out.hints.set_local_cluster(&home, Some(&name), default_brokers);
     let unset = validate_unset(&args.unset, &home)?;
     // ACLs in a file imply the authorizer, but removing them from the file must not allow everything.
-    if let Some(mut saved) = home.read().ok().flatten().filter(|saved| saved.options().sasl.is_some())
+    if let Some(mut saved) = home.read().ok().flatten().filter(|saved| saved.options().sasl.is_some() && compose.is_none())
         && let Some((key, class)) = saved.settings.remove_entry("authorizer.class.name")
     {
         description.settings.entry(key).or_insert(class);
@@ -238,8 +261,23 @@ fn validate_unset(keys: &[String], home: &Home) -> Result<Vec<String>, Failure> 
     Ok(keys.to_vec())
 }
 
-fn print_started(Up { cluster, came, outdated }: &Up, home: &Home, elapsed: Duration, out: Output) -> anyhow::Result<()> {
+fn print_plan(plan: &Plan, summary: &Summary, out: Output) -> io::Result<()> {
+    if !out.json {
+        return summary.print(out);
+    }
+    let node = |node: &cluster::DescribedNode| {
+        let mut configs = plan.settings.clone();
+        configs.extend(node.settings.clone());
+        json!({ "id": node.id.get(), "configs": configs })
+    };
+    let nodes: Vec<_> = plan.nodes.iter().flatten().map(node).collect();
+    out.print_json(&json!({ "name": plan.home.name(), "compose": summary.json(), "nodes": nodes, "topics": plan.topics }))
+}
+
+fn print_started(up: &Up, home: &Home, summary: Option<&Summary>, elapsed: Duration, out: Output) -> anyhow::Result<()> {
+    let Up { cluster, came, outdated } = up;
     let state = cluster.state();
+    summary.filter(|_| !out.json).map(|summary| summary.print(out)).transpose()?;
     let name = &state.name;
     match came {
         StartOutcome::Started { ids, readiness } => {
@@ -277,10 +315,12 @@ fn print_started(Up { cluster, came, outdated }: &Up, home: &Home, elapsed: Dura
     };
     match out.json {
         true => {
-            out.print_json(&services::with_details(json!({ "name": name, "brokers": state.brokers(), "started": started }), home, state))?
+            let mut object = json!({ "name": name, "brokers": state.application_brokers(), "started": started });
+            summary.into_iter().for_each(|summary| object["compose"] = summary.json());
+            out.print_json(&services::with_details(object, home, state))?
         }
         false => {
-            out.line(state.brokers())?;
+            out.line(state.application_brokers())?;
             io::stdout().flush()?;
         }
     }
@@ -309,7 +349,13 @@ async fn warn_topic_differences(state: &ClusterState, description: &[cluster::To
 }
 
 /// Shows the cluster's status and events until a signal arrives, then stops the cluster.
-async fn run_in_foreground(home: &Home, state: &ClusterState, mut ends: ShutdownSignals, out: Output) -> anyhow::Result<()> {
+async fn run_in_foreground(
+    home: &Home,
+    state: &ClusterState,
+    summary: Option<&Summary>,
+    mut ends: ShutdownSignals,
+    out: Output,
+) -> anyhow::Result<()> {
     let draws = io::stdout().is_terminal() && !out.json && !out.quiet;
     const STOP_HINT: &str = "press Ctrl-C to stop the cluster";
     out.info(STOP_HINT);
@@ -336,6 +382,7 @@ async fn run_in_foreground(home: &Home, state: &ClusterState, mut ends: Shutdown
                 Ok(Some(state)) if draws && !is_in_background() => {
                     // Writing to a closed terminal fails before SIGHUP arrives. Ignore that, because the nodes must still be stopped.
                     let _ = status::draw(home, &state, out).await;
+                    let _ = summary.map(|summary| summary.print(out));
                     recent.iter().for_each(|line| out.info(line));
                     out.info(STOP_HINT);
                 }

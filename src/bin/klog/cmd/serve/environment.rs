@@ -3,12 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use klog::config::{Settings, items, start_key, text};
 use klog::toolkit::properties;
 use klog::types::{CollectMap as _, OrderBy as _};
 
+use super::container::Mounts;
 use super::image_security;
 use crate::error::Failure;
 
@@ -23,7 +25,11 @@ const UNPREFIXED: [&str; 7] =
 const SECRETS_DIR: &str = "/etc/kafka/secrets";
 
 /// The variables that concern a Kafka container. It has no `Debug`, because values may be secrets.
-pub struct Environment(BTreeMap<String, OsString>);
+pub struct Environment {
+    variables: BTreeMap<String, OsString>,
+    /// The files of the container, if this process runs outside it.
+    pub mounts: Option<Mounts>,
+}
 
 /// A broker config from the environment.
 pub struct Variable {
@@ -41,20 +47,37 @@ impl Environment {
             let is_ours = name.starts_with("KAFKA_") || UNPREFIXED.contains(&name.as_str());
             (is_set && is_ours && !is_service_link(&name, &value.to_string_lossy())).then_some((name, value))
         });
-        Environment(relevant.collect_map())
+        Environment { variables: relevant.collect_map(), mounts: None }
+    }
+
+    /// Returns where this process finds a file of the container.
+    pub fn on_host(&self, path: &Path) -> io::Result<PathBuf> {
+        self.mounts.as_ref().map_or_else(|| Ok(path.to_owned()), |mounts| mounts.resolve(path))
+    }
+
+    /// A file that cannot be inspected must fail when it is read, instead of being skipped.
+    fn may_exist(&self, path: &Path) -> bool {
+        self.on_host(path).is_ok_and(|path| path.try_exists().unwrap_or(true))
+    }
+
+    /// The error omits the path, because a password is easily put in its place.
+    fn read_secret(&self, variable: &str, path: &Path) -> Result<String, Failure> {
+        let text = self.on_host(path).and_then(text::read);
+        let text = text.map_err(|error| Failure::usage(format!("cannot read the file that {variable} names: {error}")))?;
+        Ok(text.trim_end_matches('\n').to_owned())
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+        self.variables.keys().map(String::as_str)
     }
 
     /// Returns a variable, or the contents of the file in `NAME_FILE`.
     pub fn get(&self, name: &str) -> Result<Option<String>, Failure> {
         let of_file = format!("{name}_FILE");
-        if let Some(path) = self.0.get(&of_file) {
-            return read_secret(&of_file, Path::new(path)).map(Some);
+        if let Some(path) = self.variables.get(&of_file) {
+            return self.read_secret(&of_file, Path::new(path)).map(Some);
         }
-        let value = self.0.get(name).map(|value| value.clone().into_string());
+        let value = self.variables.get(name).map(|value| value.clone().into_string());
         value.transpose().map_err(|_| Failure::usage(format!("{name} is not valid UTF-8")))
     }
 
@@ -70,19 +93,19 @@ impl Environment {
     }
 
     fn bitnami_volume(&self) -> PathBuf {
-        self.0.get("KAFKA_VOLUME_DIR").map_or("/bitnami/kafka".into(), PathBuf::from)
+        self.variables.get("KAFKA_VOLUME_DIR").map_or("/bitnami/kafka".into(), PathBuf::from)
     }
 
     /// Finds a file in Bitnami's config directories.
     pub fn bitnami_file(&self, name: &str) -> Option<PathBuf> {
-        let mounted = self.0.get("KAFKA_MOUNTED_CONF_DIR").map_or(self.bitnami_volume().join("config"), PathBuf::from);
-        [mounted.join(name), Path::new("/opt/bitnami/kafka/config").join(name)].into_iter().find(|path| may_exist(path))
+        let mounted = self.variables.get("KAFKA_MOUNTED_CONF_DIR").map_or(self.bitnami_volume().join("config"), PathBuf::from);
+        [mounted.join(name), Path::new("/opt/bitnami/kafka/config").join(name)].into_iter().find(|path| self.may_exist(path))
     }
 
     /// A `server.properties` that is mounted where one of the images would read it.
     pub fn mounted_config(&self) -> Option<PathBuf> {
         let apache = PathBuf::from("/mnt/shared/config/server.properties");
-        if may_exist(&apache) { Some(apache) } else { self.bitnami_file("server.properties") }
+        if self.may_exist(&apache) { Some(apache) } else { self.bitnami_file("server.properties") }
     }
 
     /// The data directory if no config sets one.
@@ -91,8 +114,8 @@ impl Environment {
         // A stray KAFKA_CFG_ variable must not move the data off the volume of another image.
         let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
         let is_mounted = mounts.lines().filter_map(|mount| mount.split(' ').nth(1)).any(|point| point != "/" && data.starts_with(point));
-        let has_volume = self.is_bitnami() && (is_mounted || self.0.contains_key("KAFKA_VOLUME_DIR"));
-        if has_volume { Some(data) } else { self.0.get("KLOG_DATA").map(PathBuf::from) }
+        let has_volume = self.is_bitnami() && (is_mounted || self.variables.contains_key("KAFKA_VOLUME_DIR"));
+        if has_volume { Some(data) } else { self.variables.get("KLOG_DATA").map(PathBuf::from) }
     }
 
     /// Returns one variable per config. `from_file` may name listeners that the variables refer to.
@@ -114,7 +137,7 @@ impl Environment {
             let is_alias = key_of(name).is_some_and(|key| alias_of(&key).is_some());
             let value = match name.rsplit('_').next().filter(|_| is_alias) {
                 Some("FILENAME") => Path::new(SECRETS_DIR).join(raw).display().to_string(),
-                Some("CREDENTIALS") => read_secret(name, &Path::new(SECRETS_DIR).join(raw))?,
+                Some("CREDENTIALS") => self.read_secret(name, &Path::new(SECRETS_DIR).join(raw))?,
                 // Each entry is ID@HOST:PORT:DIRECTORY_ID.
                 Some("CONTROLLERS") => {
                     Vec::from_iter(items(&raw).map(|all| all.rsplit_once(':').map_or(all, |(voter, _)| voter))).join(",")
@@ -129,23 +152,12 @@ impl Environment {
 
     /// In lower case, longest first.
     fn listener_names(&self, from_file: &Settings) -> Vec<String> {
-        let lists = self.0.iter().filter(|(name, _)| name.ends_with("_LISTENERS")).filter_map(|(_, list)| list.to_str());
+        let lists = self.variables.iter().filter(|(name, _)| name.ends_with("_LISTENERS")).filter_map(|(_, list)| list.to_str());
         let listeners = lists.chain(from_file.get("listeners").map(String::as_str)).flat_map(items);
         let mut names: Vec<String> = listeners.filter_map(|listener| Some(listener.split_once("://")?.0.to_ascii_lowercase())).collect();
         names.order_by_key(|name| Reverse(name.len()));
         names
     }
-}
-
-/// A file that cannot be inspected must fail when it is read, instead of being skipped.
-fn may_exist(path: &Path) -> bool {
-    path.try_exists().unwrap_or(true)
-}
-
-/// The error omits the path, because a password is easily put in its place.
-fn read_secret(variable: &str, path: &Path) -> Result<String, Failure> {
-    let text = text::read(path).map_err(|error| Failure::usage(format!("cannot read the file that {variable} names: {error}")))?;
-    Ok(text.trim_end_matches('\n').to_owned())
 }
 
 /// Kubernetes and Docker links define these for each service whose name starts with "kafka".

@@ -67,7 +67,7 @@ impl Ignored {
         Ok(warnings)
     }
 
-    fn check_client_properties(&self, config: &ServerConfig) -> Result<(), Failure> {
+    pub fn check_client_properties(&self, config: &ServerConfig) -> Result<(), Failure> {
         let listeners = config.listeners();
         let is_served = |layer| listeners.iter().any(|each| protocol_of(&config.settings, &each.name).to_ascii_uppercase().contains(layer));
         let protocol = self.foreign.get("security.protocol").map(|protocol| protocol.to_ascii_uppercase()).unwrap_or_default();

@@ -58,6 +58,11 @@ impl Image<'_> {
         self.environment.get(name)
     }
 
+    fn read(&self, path: &Path) -> Result<String, Failure> {
+        let text = self.environment.on_host(path).and_then(text::read);
+        text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
+    }
+
     fn jvm_options(&self) -> Result<Vec<String>, Failure> {
         let all: Vec<Option<String>> = JVM_OPTIONS.iter().map(|name| self.environment.get(name)).collect::<Result<_, _>>()?;
         Ok(all.iter().flatten().flat_map(|options| options.split_whitespace()).map(|option| option.replace(['"', '\''], "")).collect())
@@ -98,7 +103,7 @@ impl Image<'_> {
         let named = options.iter().rev().find_map(|option| option.strip_prefix("-Djava.security.auth.login.config="));
         let named = named.map(|path| PathBuf::from(path.trim_start_matches('=').trim_start_matches("file:")));
         if let Some(path) = named.or_else(|| self.environment.bitnami_file("kafka_jaas.conf")) {
-            let module = jaas_file::plain_module(&read(&path)?, listener);
+            let module = jaas_file::plain_module(&self.read(&path)?, listener);
             return module.map(Some).map_err(|reason| Failure::usage(format!("invalid JAAS file {}: {reason}", path.display())));
         }
         let is_inter_broker = self.config(listener, "inter.broker.listener.name").unwrap_or("INTERNAL").eq_ignore_ascii_case(listener);
@@ -184,8 +189,8 @@ impl Image<'_> {
             })
         };
         if is_pem {
-            self.set_default(listener, "ssl.keystore.certificate.chain", &read(&require("keystore.pem")?)?);
-            self.set_default(listener, "ssl.keystore.key", &read(&require("keystore.key")?)?);
+            self.set_default(listener, "ssl.keystore.certificate.chain", &self.read(&require("keystore.pem")?)?);
+            self.set_default(listener, "ssl.keystore.key", &self.read(&require("keystore.key")?)?);
         } else {
             self.set_default(listener, "ssl.keystore.location", &require("keystore.jks")?.to_string_lossy());
         }
@@ -195,8 +200,4 @@ impl Image<'_> {
 
 fn conflict(variable: &str, key: &str, listener: &str) -> Failure {
     Failure::usage(format!("{variable} conflicts with {key} on listener {}", listener.to_ascii_uppercase())).hint("remove one of them")
-}
-
-fn read(path: &Path) -> Result<String, Failure> {
-    text::read(path).map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
 }

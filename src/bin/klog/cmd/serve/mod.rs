@@ -3,6 +3,7 @@
 mod addresses;
 mod command;
 mod config_file;
+pub mod container;
 mod environment;
 mod foreign_keys;
 mod ignored;

@@ -53,6 +53,7 @@ pub fn load(args: &ServeArgs, environment: &Environment) -> anyhow::Result<(Serv
         let variables = environment.configs(&config.settings)?;
         config_file::take_variables(variables, &mut ignored.foreign, &mut |name, value| set_flag(&mut config, &mut flags, name, value))?;
     }
+    config.settings.extend(klog::cluster::sensitive_node_configs());
     for setting in &args.set {
         set_config(&mut config, &mut flags, setting).map_err(Failure::usage)?;
     }
@@ -92,7 +93,9 @@ pub fn load(args: &ServeArgs, environment: &Environment) -> anyhow::Result<(Serv
 fn apply_listeners(config: &mut ServerConfig, flags: &mut ClusterFlags) -> Result<(), Failure> {
     let (bound, advertised) =
         (Listeners::parse(&config.settings, "listeners")?, Listeners::parse(&config.settings, "advertised.listeners")?);
-    bound.check_controller(&config.settings, flags.peers.as_ref().is_some_and(|peers| peers.contains_key(&config.node_id)))?;
+    // A voter needs no controller listener in `listeners`, unless its voter address is that of a client listener.
+    let voter_port = flags.peers.as_ref().and_then(|peers| peers.get(&config.node_id)?.rsplit(':').next());
+    bound.check_controller(&config.settings, bound.clients.iter().any(|(_, address)| address.rsplit(':').next() == voter_port))?;
     if flags.peers.is_none() {
         check_standalone(&config.settings, &bound, &advertised)?;
     }
@@ -292,6 +295,11 @@ mod tests {
             ("ADVERTISED_HOST_NAME=k ADVERTISED_PORT=2 PORT=1", "*:1 k:2 -"),
             ("CFG_LISTENERS=PLAINTEXT://a:1,CONTROLLER://:2 LISTENERS=PLAINTEXT://b:3", "a:1 - -"),
             ("BROKER_ID=2 CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:2,3@c:3", "*:9092 - *:2"),
+            (
+                "NODE_ID=5 PROCESS_ROLES=broker CONTROLLER_LISTENER_NAMES=CONTROLLER CONTROLLER_QUORUM_VOTERS=4@a:7,5@b:7,6@c:7 \
+                 LISTENERS=PLAINTEXT://:1,HOST://:2 LISTENER_SECURITY_PROTOCOL_MAP=HOST:PLAINTEXT",
+                "*:1 - *:7",
+            ),
             ("NODE_ID=4 INITIAL_CONTROLLERS=1@a:7:directory", "*:9092 - *:7"),
         ] {
             let config = config_in(variables, &["--env", "-c", file.path().to_str().expect("a name")]).expect(variables);

@@ -1,0 +1,120 @@
+//! Turns the brokers of a project into the nodes of one cluster.
+
+use klog::cluster::{ComposeProject, DescribedNode, Description, NODES_MAX, PortChoice, PublishedListener};
+use klog::config::Settings;
+use klog::toolkit::listeners::is_loopback;
+use klog::types::BrokerId;
+
+use super::super::services::Target;
+use super::Translation;
+use super::broker::Broker;
+use super::listeners::{Listener, used_by_host};
+use super::role::is_redpanda;
+use super::service::HostPort;
+use crate::error::Failure;
+
+pub const SEVERAL_CLUSTERS: &str = "klog starts one cluster; give the brokers of the others a profile, so that they are skipped";
+
+impl Translation<'_> {
+    /// Returns the nodes and their configs, and adds their other listeners to `project`. There must be a broker.
+    pub fn add_nodes(&mut self, brokers: &[Broker], project: &mut ComposeProject) -> Result<Description, Failure> {
+        let ids = node_ids(brokers)?;
+        // Clients get the addresses of the listeners with the same name, so all nodes serve those of the best published broker.
+        let served = brokers.iter().map(|broker| used_by_host(&broker.listeners)).min_by_key(|used| used[0].audience).unwrap_or_default();
+        project.is_secured = served.iter().any(|listener| listener.protocol != "PLAINTEXT") || brokers.iter().any(Broker::has_authorizer);
+        if served.len() > PublishedListener::PER_NODE_MAX {
+            let reason = format!("klog publishes at most {} listeners of a broker", PublishedListener::PER_NODE_MAX);
+            return Err(brokers[0].service.blame(Failure::usage(reason)));
+        }
+        let mut nodes = Vec::new();
+        for (index, (broker, id)) in brokers.iter().zip(ids).enumerate() {
+            let mut node = DescribedNode { id, port: Some(PortChoice::Auto), settings: broker.node_configs() };
+            let (mut addresses, mut notes) = (Vec::new(), vec![format!("node {id}")]);
+            for (position, model) in served.iter().enumerate() {
+                let listener = counterpart(broker, model)?;
+                let port = match self.flags.port {
+                    None => self.reserve(listener.port.as_ref(), &broker.service)?,
+                    Some(choice) => choice.of(index).map_err(Failure::usage)?.filter(|_| position == 0).unwrap_or(0),
+                };
+                // A certificate for local use is more likely to name localhost than its address.
+                let host =
+                    if listener.protocol.ends_with("SSL") && listener.advertised_host != "127.0.0.1" { "localhost" } else { "127.0.0.1" };
+                addresses.push(super::planned_address(host, port));
+                notes.push(describe(listener));
+                if position == 0 && !project.is_secured {
+                    node.port = Some(if port == 0 { PortChoice::Auto } else { PortChoice::From(port) });
+                    continue;
+                }
+                project.listeners.push(PublishedListener {
+                    node: id.get(),
+                    name: model.name.clone(),
+                    protocol: listener.protocol.clone(),
+                    host: host.to_owned(),
+                    port,
+                    port_fixed: port != 0,
+                    configs: broker.security_of(listener, &mut self.setup)?,
+                });
+            }
+            let has_command = !(broker.service.entrypoint.is_empty() && broker.service.command.is_empty());
+            notes.extend((has_command && !is_redpanda(&broker.service)).then(|| "its command is read, not run".to_owned()));
+            self.add_row(&broker.service, "started", Some((Target::Node(id), addresses.join(" "))), notes.join("; "));
+            nodes.push(node);
+        }
+        if brokers.len() > 1 && brokers.iter().any(Broker::has_inter_broker_security) {
+            let note = "instead of the inter-broker listener's protocol, klog's nodes use loopback and authenticate with their own secret";
+            self.setup.warnings.insert(note.to_owned());
+        }
+        // Shared configs also reach nodes that are added later.
+        let mut settings: Settings = nodes[0].settings.clone();
+        settings.retain(|key, value| nodes.iter().all(|node| node.settings.get(key) == Some(&*value)));
+        nodes.iter_mut().for_each(|node| node.settings.retain(|key, _| !settings.contains_key(key)));
+        nodes.sort_by_key(|node| node.id);
+        Ok(Description { nodes: Some(nodes), settings, ..Description::default() })
+    }
+}
+
+/// A broker without an id gets the lowest free one.
+fn node_ids(brokers: &[Broker]) -> Result<Vec<BrokerId>, Failure> {
+    let first = i32::from(!brokers.iter().any(|broker| is_redpanda(&broker.service)));
+    let mut free = (first..).map_while(BrokerId::new).filter(|id| brokers.iter().all(|broker| broker.id != Some(*id)));
+    for (index, broker) in brokers.iter().enumerate() {
+        let differ = |(own, other): (String, String)| !own.is_empty() && !other.is_empty() && own != other;
+        let is_apart = |other: &&Broker| broker.cluster_identity().into_iter().zip(other.cluster_identity()).any(differ);
+        let reason = if let Some((twin, id)) = brokers[..index].iter().find(|other| other.id == broker.id).zip(broker.id) {
+            format!("service '{}' also has id {id} (node.id or broker.id)", twin.service.name)
+        } else if let Some(other) = brokers[..index].iter().find(is_apart) {
+            format!("service '{}' has another cluster.id or other controller.quorum.voters", other.service.name)
+        } else if index == NODES_MAX {
+            format!("a cluster has at most {NODES_MAX} nodes")
+        } else {
+            continue;
+        };
+        return Err(broker.service.blame(Failure::usage(reason).hint(SEVERAL_CLUSTERS)));
+    }
+    Ok(brokers.iter().filter_map(|broker| broker.id.or_else(|| free.next())).collect())
+}
+
+/// Returns the broker's listener that serves the same clients as `model`.
+fn counterpart<'a>(broker: &'a Broker, model: &Listener) -> Result<&'a Listener, Failure> {
+    let used = used_by_host(&broker.listeners);
+    let by_name = broker.listeners.iter().find(|own| own.name == model.name && (own.port.is_some() || used[0].port.is_none()));
+    by_name.into_iter().chain(used.iter().copied()).find(|own| own.protocol == model.protocol).ok_or_else(|| {
+        let reason = format!("its listeners have no {} listener {} like the other brokers", model.protocol, model.name);
+        broker.service.blame(Failure::usage(reason))
+    })
+}
+
+/// Names a listener, and says what klog changes about it.
+fn describe(listener: &Listener) -> String {
+    let Listener { name, protocol, advertised_host: host, advertised_port, port, .. } = listener;
+    let mut text =
+        if protocol == "PLAINTEXT" || protocol == name { format!("listener {name}") } else { format!("listener {name} ({protocol})") };
+    match (port, advertised_port) {
+        (None, _) => text += " is not published",
+        (Some(HostPort { number, .. }), Some(advertised)) if !host.is_empty() && (!is_loopback(host) || number != advertised) => {
+            text += &format!(" advertises loopback instead of {host}:{advertised}");
+        }
+        (Some(_), _) => {}
+    }
+    text
+}

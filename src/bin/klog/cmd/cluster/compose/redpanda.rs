@@ -1,0 +1,158 @@
+//! Translates the flags and config files of a Redpanda broker into the variables of a Kafka image.
+
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use klog::config::{Settings, items};
+
+use super::role::redpanda_arguments;
+use super::script::Script;
+use super::service::{HostPort, Service};
+use super::setup::{Arguments, Setup};
+use super::yaml::{self, Node, Source, Value};
+use crate::error::Failure;
+
+/// Redpanda's properties and their variables, without `KAFKA_`.
+const EQUIVALENTS: [(&str, &str); 11] = [
+    ("node_id", "NODE_ID"),
+    ("rack", "BROKER_RACK"),
+    ("auto_create_topics_enabled", "AUTO_CREATE_TOPICS_ENABLE"),
+    ("default_topic_partitions", "NUM_PARTITIONS"),
+    ("default_topic_replications", "DEFAULT_REPLICATION_FACTOR"),
+    ("kafka_batch_max_bytes", "MESSAGE_MAX_BYTES"),
+    ("log_cleanup_policy", "LOG_CLEANUP_POLICY"),
+    ("log_retention_ms", "LOG_RETENTION_MS"),
+    ("delete_retention_ms", "LOG_RETENTION_MS"),
+    ("log_segment_size", "LOG_SEGMENT_BYTES"),
+    ("sasl_mechanisms", "SASL_ENABLED_MECHANISMS"),
+];
+/// Prefixes of properties that are read separately, or that belong to servers which klog does not run.
+const OTHER_PREFIXES: &str = "kafka_api. advertised_ seed_servers superusers enable_sasl kafka_enable_authorization admin rpc_server \
+    pandaproxy rpk. audit schema_registry_client data_directory developer_mode";
+const CONFIG_FILES: [&str; 2] = ["/etc/redpanda/.bootstrap.yaml", "/etc/redpanda/redpanda.yaml"];
+
+pub struct Redpanda {
+    /// The service, with a Kafka image's variables.
+    pub service: Service,
+    /// The published port of the built-in schema registry.
+    pub registry: Option<HostPort>,
+    /// Whether the broker joins others instead of founding a cluster.
+    pub has_seeds: bool,
+    /// The properties that have no effect.
+    pub ignored: Vec<String>,
+}
+
+pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Redpanda, Failure> {
+    let arguments = Arguments::parse(&redpanda_arguments(script).unwrap_or_default());
+    let properties = properties(service, &arguments, setup)?;
+    let get = |key: &str| properties.get(key).map(String::as_str);
+    let (mut variables, mut ignored) = (Settings::new(), Vec::new());
+    let mut set = |name: &str, value: &str| _ = variables.insert(format!("KAFKA_{name}"), value.to_owned());
+
+    let addresses = |flag: &str, variable: &str, key: &str| {
+        let list = Some(arguments.all(flag).join(",")).filter(|list| !list.is_empty()).or(service.variable(variable).map(str::to_owned));
+        list.map_or_else(|| listeners_in(&properties, key), |list| items(&list).map(listener).collect())
+    };
+    let mut bound = addresses("kafka-addr", "REDPANDA_KAFKA_ADDRESS", "kafka_api");
+    let advertised = addresses("advertise-kafka-addr", "REDPANDA_ADVERTISE_KAFKA_ADDRESS", "advertised_kafka_api");
+    if bound.is_empty() {
+        bound.push((advertised.first().map_or("PLAINTEXT", |(name, _)| name.as_str()).to_owned(), ":9092".to_owned()));
+    }
+    let mut protocols = Vec::new();
+    for (index, (name, _)) in bound.iter().enumerate() {
+        let default = if get("enable_sasl") == Some("true") { "sasl" } else { "none" };
+        protocols.push(
+            match get(&format!("kafka_api.{index}.authentication_method")).or(get("kafka_api.authentication_method")).unwrap_or(default) {
+                "none" => format!("{name}:PLAINTEXT"),
+                "sasl" => format!("{name}:SASL_PLAINTEXT"),
+                other => return Err(unsupported(service, &format!("authentication_method {other}"))),
+            },
+        );
+    }
+    for (variable, listeners) in [("LISTENERS", &bound), ("ADVERTISED_LISTENERS", &advertised)] {
+        set(variable, &listeners.iter().map(|(name, address)| format!("{name}://{address}")).collect::<Vec<_>>().join(","));
+    }
+    set("LISTENER_SECURITY_PROTOCOL_MAP", &protocols.join(","));
+    if get("kafka_enable_authorization").or(get("enable_sasl")) == Some("true") {
+        set("AUTHORIZER_CLASS_NAME", "StandardAuthorizer");
+        set("SUPER_USERS", &items(get("superusers").unwrap_or_default()).map(|user| format!("User:{user};")).collect::<String>());
+    }
+    for (key, value) in &properties {
+        let is_security = ["tls", "auth", "sasl", "oidc"].iter().any(|word| key.contains(word));
+        match EQUIVALENTS.iter().find(|(own, _)| *own == key.as_str()) {
+            Some((_, variable)) => set(variable, value),
+            None if OTHER_PREFIXES.split(' ').any(|prefix| key.starts_with(prefix)) => {}
+            None if is_security && !["", "false", "none"].contains(&value.as_str()) => return Err(unsupported(service, key)),
+            None if key.starts_with("schema_registry.") => {}
+            None => ignored.push(key.clone()),
+        }
+    }
+    arguments.last("node-id").into_iter().for_each(|id| set("NODE_ID", id));
+    let mechanisms = variables.remove("KAFKA_SASL_ENABLED_MECHANISMS").unwrap_or("SCRAM".to_owned());
+    if protocols.iter().any(|protocol| protocol.ends_with(":SASL_PLAINTEXT")) {
+        variables.insert("KAFKA_SASL_ENABLED_MECHANISMS".to_owned(), mechanisms.replace("SCRAM", "SCRAM-SHA-256,SCRAM-SHA-512"));
+    }
+    let mut credential = service.variable("RP_BOOTSTRAP_USER").unwrap_or_default().split(':').map(str::to_owned);
+    setup.users.extend(credential.next().zip(credential.next()));
+
+    let registries = addresses("schema-registry-addr", "REDPANDA_SCHEMA_REGISTRY_ADDRESS", "schema_registry.schema_registry_api");
+    let ports = registries.iter().filter_map(|(_, address)| address.rsplit(':').next()?.parse::<u16>().ok());
+    let registry = ports.chain(registries.is_empty().then_some(8081)).filter_map(|port| service.host_port(port)).next_back();
+    let has_seeds = arguments.last("seeds").is_some() || properties.keys().any(|key| key.starts_with("seed_servers."));
+    let variable_locations = variables.keys().map(|name| (name.clone(), service.command_location.clone())).collect();
+    Ok(Redpanda { service: Service { environment: variables, variable_locations, ..service.clone() }, registry, has_seeds, ignored })
+}
+
+fn unsupported(service: &Service, setting: &str) -> Failure {
+    service.error_at(&service.command_location, &format!("klog cannot apply Redpanda's security setting {setting}"))
+}
+
+/// Merges the mounted config files, `--set` and `rpk cluster config set`. Keys are dotted paths without `redpanda.`.
+fn properties(service: &Service, arguments: &Arguments<'_>, setup: &Setup) -> Result<Settings, Failure> {
+    let mut properties = Settings::new();
+    let paths = CONFIG_FILES.into_iter().chain(arguments.last("config")).filter_map(|path| service.mounts.resolve(Path::new(path)).ok());
+    for path in paths.filter(|path| path.exists()) {
+        yaml::read(&path, &path, &Rc::default())?.iter().for_each(|document| flatten("", document, &mut properties));
+    }
+    let source = Rc::new(Source { path: PathBuf::new(), directory: PathBuf::new(), variables: Rc::default() });
+    let flags = arguments.all("set");
+    let flags = flags.iter().map(|flag| flag.trim_matches(['"', '\'']).split_once('=').unwrap_or((flag, "?")));
+    for (key, value) in flags.chain(setup.redpanda_configs.iter().map(|(key, value)| (key.as_str(), value.as_str()))) {
+        let key = key.replace('[', ".").replace(']', "");
+        let documents = yaml::parse(value, &source);
+        let documents = documents.map_err(|_| service.error_at(&service.command_location, &format!("cannot read the value of {key}")))?;
+        documents.iter().for_each(|document| flatten(&key, document, &mut properties));
+    }
+    Ok(properties)
+}
+
+/// A list of strings becomes one comma-separated value.
+fn flatten(key: &str, node: &Node, properties: &mut Settings) {
+    let key = key.trim_start_matches('.').trim_start_matches("redpanda.");
+    let text = |node: &Node| if let Value::Text(text) = &node.value { Some(text.clone()) } else { None };
+    match node.items().iter().map(text).collect::<Option<Vec<_>>>() {
+        Some(texts) if texts.is_empty() => {}
+        Some(texts) => _ = properties.insert(key.to_owned(), texts.join(",")),
+        None if matches!(node.value, Value::List(_)) => {
+            node.items().iter().enumerate().for_each(|(index, item)| flatten(&format!("{key}.{index}"), item, properties));
+        }
+        None => node.entries().iter().for_each(|(name, child)| flatten(&format!("{key}.{name}"), child, properties)),
+    }
+}
+
+/// Parses `[NAME://]HOST[:PORT]`.
+fn listener(text: &str) -> (String, String) {
+    let (name, address) = text.trim_matches(['"', '\'']).split_once("://").unwrap_or(("PLAINTEXT", text));
+    (name.to_ascii_uppercase(), if address.contains(':') { address.to_owned() } else { format!("{address}:9092") })
+}
+
+/// Returns the listeners of a property that is a mapping with `name`, `address` and `port`, or a list of them.
+fn listeners_in(properties: &Settings, key: &str) -> Vec<(String, String)> {
+    let ports = properties.iter().filter_map(|(own, port)| Some((own.strip_suffix("port").filter(|own| own.starts_with(key))?, port)));
+    let field = |prefix: &str, name: &str| properties.get(&format!("{prefix}{name}")).cloned();
+    let listener = |(prefix, port): (&str, &String)| {
+        let name = field(prefix, "name").map_or("PLAINTEXT".to_owned(), |name| name.to_ascii_uppercase());
+        (name, format!("{}:{port}", field(prefix, "address").unwrap_or_default()))
+    };
+    ports.filter(|(prefix, _)| !prefix.contains("_tls")).map(listener).collect()
+}

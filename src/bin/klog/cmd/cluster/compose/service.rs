@@ -1,0 +1,292 @@
+//! The attributes of a service that matter to klog, merged from its definitions and interpolated.
+
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+
+use klog::config::Settings;
+
+use super::error_at;
+use super::yaml::{Merge, Node, Value};
+use crate::cmd::serve::container::Mounts;
+use crate::error::Failure;
+
+/// A service. Reading one never fails, because a mistake in a service that klog skips does not matter.
+#[derive(Clone, Default)]
+pub struct Service {
+    pub name: String,
+    pub location: String,
+    /// The image without its tag, in lower case.
+    pub image: String,
+    /// Why Compose would not start the service.
+    pub inactive: Option<String>,
+    pub replicas: Option<usize>,
+    pub entrypoint: Vec<String>,
+    pub command: Vec<String>,
+    pub command_location: String,
+    /// The commands of `post_start`.
+    pub hooks: Vec<Vec<String>>,
+    pub environment: Settings,
+    /// The location of each variable.
+    pub variable_locations: Settings,
+    pub ports: Vec<PortMapping>,
+    pub has_host_network: bool,
+    pub mounts: Mounts,
+    pub working_dir: PathBuf,
+    /// The names under which other containers reach it.
+    pub host_names: Vec<String>,
+    pub depends_on: Vec<String>,
+    /// The first mistake in the definition.
+    pub error: Option<Failure>,
+    /// The referenced variables that have neither a value nor a default.
+    pub unset: Vec<String>,
+}
+
+/// An entry of `ports`.
+#[derive(Clone)]
+pub struct PortMapping {
+    pub container: RangeInclusive<u16>,
+    /// The host port of the first container port, or 0 for any free port.
+    pub host: u16,
+    pub location: String,
+}
+
+/// A port on the host, or 0 for any free port, and the location that publishes it.
+#[derive(Clone, Default)]
+pub struct HostPort {
+    pub number: u16,
+    pub location: String,
+}
+
+impl Service {
+    /// `layers` are the service's definitions and `documents` the project's files, both in rising precedence.
+    pub fn read(name: &str, layers: &[Node], documents: &[Node], active_profiles: &[&str]) -> Service {
+        let all = |key: &str| values(layers, key);
+        let last = |key: &str| all(key).pop();
+        let items = |key: &str| all(key).into_iter().flat_map(Node::items).collect::<Vec<_>>();
+        let location = layers.iter().rfind(|layer| layer.get("image").is_some()).or(layers.last()).map(Node::location).unwrap_or_default();
+        let mut service = Service { name: name.to_owned(), location, host_names: vec![name.to_owned()], ..Service::default() };
+
+        let image = service.optional_text(last("image")).to_ascii_lowercase();
+        let tag_start = image.rfind('/').map_or(0, |slash| slash + 1);
+        service.image = image[..image[tag_start..].find([':', '@']).map_or(image.len(), |end| tag_start + end)].to_owned();
+        service.entrypoint = last("entrypoint").map(|node| service.arguments(node)).unwrap_or_default();
+        service.command = last("command").map(|node| service.arguments(node)).unwrap_or_default();
+        service.command_location = last("command").or(last("entrypoint")).map_or_else(|| service.location.clone(), Node::location);
+        service.hooks = items("post_start").into_iter().filter_map(|hook| Some(service.arguments(hook.get("command")?))).collect();
+        service.working_dir = service.optional_text(last("working_dir")).into();
+        service.has_host_network = service.optional_text(last("network_mode")) == "host";
+        let replicas = all("deploy").into_iter().rev().find_map(|deploy| deploy.get("replicas"));
+        service.replicas = service.optional_text(replicas.or(last("scale"))).parse().ok();
+
+        let profiles: Vec<String> = items("profiles").into_iter().map(|profile| service.text(profile)).collect();
+        if !profiles.is_empty() && !active_profiles.iter().any(|active| *active == "*" || profiles.iter().any(|own| own == active)) {
+            service.inactive = Some(format!("COMPOSE_PROFILES does not include {}", profiles.join(" or ")));
+        } else if service.replicas == Some(0) {
+            service.inactive = Some("it has 0 replicas".to_owned());
+        }
+
+        items("env_file").into_iter().for_each(|entry| service.add_env_file(entry));
+        all("environment").into_iter().for_each(|node| service.add_environment(node));
+        items("ports").into_iter().for_each(|entry| service.add_port(entry));
+        items("volumes").into_iter().for_each(|entry| service.add_volume(entry));
+        for (kind, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
+            items(kind).into_iter().for_each(|entry| service.add_file(entry, &values(documents, kind), directory));
+        }
+        let aliases = all("networks").into_iter().flat_map(Node::entries).filter_map(|(_, network)| network.get("aliases"));
+        for node in aliases.flat_map(Node::items).chain(last("hostname")).chain(last("container_name")) {
+            let name = service.text(node);
+            service.host_names.push(name);
+        }
+        for entry in items("depends_on") {
+            service.depends_on.extend(entry.entries().iter().map(|(name, _)| name.clone()));
+            service.depends_on.extend(if let Value::Text(name) = &entry.value { Some(name.clone()) } else { None });
+        }
+        service
+    }
+
+    /// The last part of the image's name, such as `cp-kafka`.
+    pub fn image_name(&self) -> &str {
+        self.image.rsplit('/').next().unwrap_or_default()
+    }
+
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        self.environment.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    /// Returns the host port that leads to a port of the container. The last mapping wins.
+    pub fn host_port(&self, container: u16) -> Option<HostPort> {
+        if self.has_host_network {
+            return Some(HostPort { number: container, location: self.location.clone() });
+        }
+        let mapping = self.ports.iter().rfind(|mapping| mapping.container.contains(&container))?;
+        let number = if mapping.host == 0 { 0 } else { mapping.host.checked_add(container - mapping.container.start())? };
+        Some(HostPort { number, location: mapping.location.clone() })
+    }
+
+    /// Returns this port of the host, if the service publishes it.
+    pub fn published(&self, number: u16) -> Option<HostPort> {
+        let has_port = |mapping: &&PortMapping| {
+            mapping.host != 0 && number.checked_sub(mapping.host).is_some_and(|offset| usize::from(offset) < mapping.container.len())
+        };
+        self.ports.iter().rfind(has_port).map(|mapping| HostPort { number, location: mapping.location.clone() })
+    }
+
+    /// Adds the service and a line to an error: that of the variable which the message is about, or else that of the service.
+    pub fn blame(&self, failure: Failure) -> Failure {
+        let message = failure.message.to_ascii_uppercase().replace(['.', '-'], "_");
+        let rank = |name: &str| {
+            let key = name.trim_start_matches("KAFKA_").trim_start_matches("CFG_");
+            // Prefer the first full name in the message, and otherwise the longest config key.
+            let by_name = failure.message.find(name).map(|position| (usize::MAX - position, name.len()));
+            by_name.or_else(|| (key.len() < name.len() && key.len() > 4 && message.contains(key)).then_some((0, key.len())))
+        };
+        let variable = self.variable_locations.iter().filter_map(|(name, location)| Some((rank(name)?, location))).max();
+        Failure { hint: failure.hint.clone(), ..self.error_at(variable.map_or(&self.location, |(_, location)| location), &failure.message) }
+    }
+
+    pub fn error_at(&self, location: &str, reason: &str) -> Failure {
+        error_at(location, &format!("service '{}': {reason}", self.name))
+    }
+
+    fn fail(&mut self, node: &Node, reason: &str) {
+        if self.error.is_none() {
+            self.error = Some(self.error_at(&node.location(), reason));
+        }
+    }
+
+    /// If the interpolation fails, returns the text as written, which may still identify an image.
+    fn interpolate(&mut self, text: &str, node: &Node) -> String {
+        node.source.variables.interpolate(text, &mut self.unset).unwrap_or_else(|reason| {
+            self.fail(node, &reason);
+            text.to_owned()
+        })
+    }
+
+    fn text(&mut self, node: &Node) -> String {
+        match &node.value {
+            Value::Text(text) => return self.interpolate(text, node),
+            Value::Null => {}
+            Value::List(_) | Value::Map(_) => self.fail(node, "expected a string; put the value in quotes"),
+        }
+        String::new()
+    }
+
+    fn optional_text(&mut self, node: Option<&Node>) -> String {
+        node.map(|node| self.text(node)).unwrap_or_default()
+    }
+
+    /// Compose splits a string like a shell, but stops at the first operator.
+    fn arguments(&mut self, node: &Node) -> Vec<String> {
+        if !matches!(node.value, Value::Text(_)) {
+            return node.items().iter().map(|item| self.text(item)).collect();
+        }
+        let Some(words) = shlex::split(&self.text(node)) else {
+            self.fail(node, "a quote in the command is not closed");
+            return Vec::new();
+        };
+        words.into_iter().take_while(|word| !["&&", "||", ";", "|", "&"].contains(&word.as_str())).collect()
+    }
+
+    fn set_variable(&mut self, name: String, value: Option<String>, location: String) {
+        match value {
+            Some(value) => _ = self.environment.insert(name.clone(), value),
+            None => _ = self.environment.remove(&name),
+        }
+        self.variable_locations.insert(name, location);
+    }
+
+    fn add_env_file(&mut self, entry: &Node) {
+        let path = host_path(entry, &self.text(entry.get("path").unwrap_or(entry)));
+        if self.optional_text(entry.get("required")) == "false" && !path.exists() {
+            return;
+        }
+        match entry.source.variables.read_env_file(&path) {
+            Ok(all) => all.into_iter().for_each(|(name, value, line)| self.set_variable(name, Some(value), super::location(&path, line))),
+            Err(failure) => self.fail(entry, &failure.message),
+        }
+    }
+
+    fn add_environment(&mut self, environment: &Node) {
+        // A name without a value takes that of the project's variable.
+        let inherited = |name: &str| environment.source.variables.get(name).map(str::to_owned);
+        match &environment.value {
+            Value::Null => {}
+            Value::Text(_) => self.fail(environment, "'environment' must be a mapping, or a list of NAME=VALUE"),
+            Value::Map(entries) => {
+                for (name, node) in entries.iter() {
+                    let value = if matches!(node.value, Value::Null) { inherited(name) } else { Some(self.text(node)) };
+                    self.set_variable(name.clone(), value.filter(|_| node.merge != Merge::Reset), node.location());
+                }
+            }
+            Value::List(items) => {
+                for node in items.iter() {
+                    let text = self.text(node);
+                    let (name, value) = text.split_once('=').map_or((&*text, inherited(&text)), |(name, value)| (name, Some(value.into())));
+                    self.set_variable(name.trim().to_owned(), value, node.location());
+                }
+            }
+        }
+    }
+
+    /// The host's address is ignored, because klog binds only loopback.
+    fn add_port(&mut self, entry: &Node) {
+        let text = match entry.value {
+            Value::Map(_) => {
+                let [host, container, protocol] = ["published", "target", "protocol"].map(|key| self.optional_text(entry.get(key)));
+                format!("{host}:{container}/{protocol}")
+            }
+            Value::Null | Value::Text(_) | Value::List(_) => self.text(entry),
+        };
+        let (ports, protocol) = text.split_once('/').unwrap_or((&text, ""));
+        let mut parts = ports.rsplit(':').map(str::trim);
+        let range = |text: &str| -> Option<RangeInclusive<u16>> {
+            let (first, last) = text.split_once('-').unwrap_or((text, text));
+            Some(first.parse::<u16>().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty())
+        };
+        match (parts.next().and_then(range), range(parts.next().filter(|host| !host.is_empty()).unwrap_or("0"))) {
+            _ if protocol.eq_ignore_ascii_case("udp") => {}
+            (Some(container), Some(host)) => self.ports.push(PortMapping { container, host: *host.start(), location: entry.location() }),
+            _ => self.fail(entry, &format!("invalid port '{ports}': expected HOST_PORT:CONTAINER_PORT")),
+        }
+    }
+
+    fn add_volume(&mut self, entry: &Node) {
+        let (source, target, is_bind) = if matches!(entry.value, Value::Map(_)) {
+            let [source, target, kind] = ["source", "target", "type"].map(|key| self.optional_text(entry.get(key)));
+            (source, target, kind == "bind")
+        } else {
+            let text = self.text(entry);
+            let (source, rest) = text.split_once(':').unwrap_or(("", &text));
+            (source.to_owned(), rest.split(':').next().unwrap_or_default().to_owned(), source.starts_with(['.', '/', '~']))
+        };
+        self.mounts.0.push((target.into(), is_bind.then(|| host_path(entry, &source))));
+    }
+
+    /// Mounts a secret or config whose top-level definition names a file.
+    fn add_file(&mut self, entry: &Node, definitions: &[&Node], directory: &str) {
+        let name = self.text(entry.get("source").unwrap_or(entry));
+        let target = Path::new(directory).join(entry.get("target").map_or_else(|| name.clone(), |target| self.text(target)));
+        let file = definitions.iter().rev().find_map(|all| all.get(&name)?.get("file"));
+        let source = file.map(|file| host_path(file, &self.text(file)));
+        self.mounts.0.push((target, source));
+    }
+}
+
+/// Returns the values of `key` that `!override` and `!reset` leave in effect.
+fn values<'a>(layers: &'a [Node], key: &str) -> Vec<&'a Node> {
+    let mut values = Vec::new();
+    for node in layers.iter().filter_map(|layer| layer.get(key)) {
+        if node.merge != Merge::Extend {
+            values.clear();
+        }
+        values.extend((node.merge != Merge::Reset).then_some(node));
+    }
+    values
+}
+
+fn host_path(node: &Node, path: &str) -> PathBuf {
+    match path.strip_prefix("~/").zip(node.source.variables.get("HOME")) {
+        Some((rest, home)) => Path::new(home).join(rest),
+        None => node.source.directory.join(path.trim_start_matches("./")),
+    }
+}

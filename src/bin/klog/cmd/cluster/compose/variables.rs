@@ -1,0 +1,201 @@
+//! Compose's variables: `${NAME:-default}` interpolation, and the format of `.env` and `env_file`.
+
+use std::cell::Cell;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+use std::rc::Rc;
+
+use klog::config::{Settings, text};
+
+use super::{error_at, location};
+use crate::error::Failure;
+
+/// The size limit of each file.
+pub const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The size limit of a project, with its aliases, variables and other files expanded.
+const PROJECT_BYTES_MAX: usize = 16 << 20;
+/// What a value costs besides its text, so that empty ones are limited too.
+const VALUE_BYTES: usize = 64;
+const NESTING_MAX: usize = 32;
+
+/// The variables that a file can refer to.
+#[derive(Clone, Default)]
+pub struct Variables {
+    values: Settings,
+    /// Shared by all files of the project.
+    spent_bytes: Rc<Cell<usize>>,
+}
+
+impl Variables {
+    pub fn of_process() -> Variables {
+        let values = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+        Variables { values: values.collect(), ..Variables::default() }
+    }
+
+    /// Adds the variables of `directory/.env` that are not set yet.
+    pub fn with_defaults_from(mut self, directory: &Path) -> Result<Variables, Failure> {
+        let path = directory.join(".env");
+        // Python projects often have a directory of this name.
+        if path.is_file() {
+            let mut defaults: Settings = self.read_env_file(&path)?.into_iter().map(|(name, value, _)| (name, value)).collect();
+            defaults.append(&mut self.values);
+            self.values = defaults;
+        }
+        Ok(self)
+    }
+
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(String::as_str)
+    }
+
+    /// Counts a value against the project's size limit.
+    pub fn spend(&self, bytes: usize) -> Result<(), String> {
+        self.spent_bytes.set(self.spent_bytes.get().saturating_add(bytes + VALUE_BYTES));
+        match self.spent_bytes.get() <= PROJECT_BYTES_MAX {
+            true => Ok(()),
+            false => Err(format!("the project exceeds {} MiB with its aliases and variables expanded", PROJECT_BYTES_MAX >> 20)),
+        }
+    }
+
+    /// Reads a text file of the project, within the size limits.
+    pub fn read(&self, path: &Path) -> Result<String, Failure> {
+        let text = read_start(path).and_then(|bytes| {
+            if bytes.len() as u64 > FILE_BYTES_MAX {
+                return Err(io::Error::other("the file exceeds the limit of 1 MiB"));
+            }
+            self.spend(bytes.len()).map_err(io::Error::other)?;
+            text::decode(&bytes)
+        });
+        text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
+    }
+
+    /// Replaces the references in `text`. Adds to `unset` the variables that have neither a value nor a default.
+    pub fn interpolate(&self, text: &str, unset: &mut Vec<String>) -> Result<String, String> {
+        self.expand(text, &Settings::new(), unset, 0)
+    }
+
+    fn expand(&self, mut text: &str, fallback: &Settings, unset: &mut Vec<String>, depth: usize) -> Result<String, String> {
+        const SYNTAX: &str = "invalid variable reference: expected ${NAME} or ${NAME:-DEFAULT}; write $$ for a literal $";
+        let mut expanded = String::new();
+        self.spend(text.len())?;
+        while let Some((before, after)) = text.split_once('$') {
+            expanded += before;
+            let (name, modifier, rest) = match after.strip_prefix('{') {
+                Some(braced) => {
+                    let end = closing_brace(braced).filter(|_| name_len(braced) > 0 && depth < NESTING_MAX).ok_or(SYNTAX)?;
+                    let (name, modifier) = braced[..end].split_at(name_len(braced));
+                    (name, modifier, &braced[end + 1..])
+                }
+                None if name_len(after) > 0 => (&after[..name_len(after)], "", &after[name_len(after)..]),
+                None => {
+                    expanded.push('$');
+                    text = after.strip_prefix('$').unwrap_or(after);
+                    continue;
+                }
+            };
+            text = rest;
+            let value = self.get(name).or(fallback.get(name).map(String::as_str));
+            // With a colon, an empty variable counts as unset.
+            let value = value.filter(|value| !value.is_empty() || !modifier.starts_with(':'));
+            let replacement = match (modifier.strip_prefix(':').unwrap_or(modifier).split_at_checked(1), value) {
+                (_, None) if modifier.is_empty() => {
+                    unset.push(name.to_owned());
+                    String::new()
+                }
+                (_, Some(value)) if modifier.is_empty() => value.to_owned(),
+                (Some(("-" | "?", _)), Some(value)) => value.to_owned(),
+                (Some(("-", word)), None) | (Some(("+", word)), Some(_)) => self.expand(word, fallback, unset, depth + 1)?,
+                (Some(("+", _)), None) => String::new(),
+                (Some(("?", message)), None) => {
+                    return Err(format!("the required variable {name} has no value: {message}").trim_end_matches([':', ' ']).to_owned());
+                }
+                _ => return Err(SYNTAX.to_owned()),
+            };
+            self.spend(replacement.len())?;
+            expanded += &replacement;
+        }
+        Ok(expanded + text)
+    }
+
+    /// Returns the name, value and line of each variable in a file. Errors never quote a value.
+    pub fn read_env_file(&self, path: &Path) -> Result<Vec<(String, String, usize)>, Failure> {
+        let text = self.read(path)?;
+        let (mut entries, mut earlier) = (Vec::new(), Settings::new());
+        let mut lines = (1..).zip(text.lines());
+        while let Some((line, first)) = lines.next() {
+            let statement = first.trim_start();
+            if statement.is_empty() || statement.starts_with('#') {
+                continue;
+            }
+            let invalid = |reason: &str| error_at(&location(path, line), reason);
+            let statement = statement.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t'])).unwrap_or(statement);
+            let (name, written) = statement.split_once(['=', ':']).map_or((statement, None), |(name, value)| (name, Some(value)));
+            let name = name.trim();
+            if !name.chars().all(|c| c.is_alphanumeric() || "_.-[]".contains(c)) {
+                return Err(invalid("expected NAME=VALUE"));
+            }
+            let template = match written.map(str::trim_start) {
+                None => self.get(name).map(|value| value.replace('$', "$$")),
+                Some(quoted) if quoted.starts_with(['"', '\'']) => {
+                    let mut following = lines.by_ref().flat_map(|(_, line)| std::iter::once('\n').chain(line.chars()));
+                    Some(unquote(&mut quoted.chars().chain(&mut following)).ok_or_else(|| invalid("the quote is not closed"))?)
+                }
+                Some(plain) => Some(plain.split(" #").next().unwrap_or_default().trim_end().to_owned()),
+            };
+            if let Some(template) = template {
+                let value = self.expand(&template, &earlier, &mut Vec::new(), 0).map_err(|reason| invalid(&reason))?;
+                earlier.insert(name.to_owned(), value.clone());
+                entries.push((name.to_owned(), value, line));
+            }
+        }
+        Ok(entries)
+    }
+}
+
+/// Reads a regular file, up to one byte past the size limit.
+pub fn read_start(path: &Path) -> io::Result<Vec<u8>> {
+    if !path.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut bytes = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Reads a quoted value, and returns it with each literal `$` doubled.
+fn unquote(chars: &mut dyn Iterator<Item = char>) -> Option<String> {
+    let (quote, mut value) = (chars.next()?, String::new());
+    loop {
+        match chars.next()? {
+            c if c == quote => return Some(value),
+            '$' if quote == '\'' => value += "$$",
+            '\\' => match (chars.next()?, quote) {
+                (c, _) if c == quote => value.push(c),
+                ('n', '"') => value.push('\n'),
+                ('r', '"') => value.push('\r'),
+                ('t', '"') => value.push('\t'),
+                ('\\', '"') => value.push('\\'),
+                ('$', '"') => value += "$$",
+                ('$', _) => value += "\\$$",
+                (c, _) => value.extend(['\\', c]),
+            },
+            c => value.push(c),
+        }
+    }
+}
+
+/// Returns the length of the variable name at the start of `text`.
+pub fn name_len(text: &str) -> usize {
+    let len = text.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_').count();
+    if text.starts_with(|c: char| c.is_ascii_digit()) { 0 } else { len }
+}
+
+/// `text` starts after an opening brace.
+fn closing_brace(text: &str) -> Option<usize> {
+    let mut depth = 1;
+    text.bytes().position(|byte| {
+        depth += i32::from(byte == b'{') - i32::from(byte == b'}');
+        depth == 0
+    })
+}

@@ -1,0 +1,103 @@
+//! Reads the configs of a Kafka container from outside it, by the rules of `--env`. The caller decides which addresses to bind.
+
+use std::io;
+use std::path::{Component, Path, PathBuf};
+
+use klog::broker::{ListenerConfig, ServerConfig};
+use klog::config::{self, Key, Settings, start_key};
+use klog::toolkit::properties::providers::PROVIDERS;
+use klog::toolkit::properties::{self, Property};
+
+use super::environment::{Environment, Variable};
+use super::ignored::Ignored;
+use super::{config_file, image_security};
+use crate::error::Failure;
+
+/// The size limit of a mounted config file, script or keystore.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// The mounts of a container: each path in it, with the host's path unless it is a volume. A later mount replaces an earlier one.
+#[derive(Clone, Default)]
+pub struct Mounts(pub Vec<(PathBuf, Option<PathBuf>)>);
+
+impl Mounts {
+    /// Returns the host's path of a file in the container. No other file of the host is reachable.
+    pub fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
+        let mut normal = PathBuf::from("/");
+        for component in path.components() {
+            match component {
+                Component::ParentDir => _ = normal.pop(),
+                other => normal.push(other),
+            }
+        }
+        let inside = self
+            .0
+            .iter()
+            .filter(|(target, _)| target.is_absolute())
+            .filter_map(|(target, source)| Some((target, source, normal.strip_prefix(target).ok()?)));
+        let Some((_, Some(source), rest)) = inside.max_by_key(|(target, ..)| target.components().count()) else {
+            return Err(io::Error::other("it is not in a bind mount of the service"));
+        };
+        let host: PathBuf = source.components().chain(rest.components()).collect();
+        if host.metadata().is_ok_and(|metadata| !metadata.is_file() || metadata.len() > FILE_BYTES_MAX) {
+            return Err(io::Error::other("it is not a regular file of at most 1 MiB"));
+        }
+        Ok(host)
+    }
+}
+
+/// The broker configs of a container.
+pub struct Container {
+    pub settings: Settings,
+    environment: Environment,
+    ignored: Ignored,
+}
+
+impl Container {
+    /// Merges, in rising precedence, the mounted `file` or the image's default one, the variables, and `overrides` (`KEY=VALUE`).
+    pub fn read(variables: &Settings, mounts: &Mounts, file: Option<&Path>, overrides: &[String]) -> Result<Container, Failure> {
+        let mut environment = Environment::new(variables.iter().map(|(name, value)| (name.into(), value.into())));
+        environment.mounts = Some(mounts.clone());
+        let mut container = Container { settings: Settings::new(), environment, ignored: Ignored::default() };
+        if let Some(path) = file.map(Path::to_owned).or_else(|| container.environment.mounted_config()) {
+            let entries = mounts.resolve(&path).and_then(properties::read);
+            let entries = entries.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
+            let named = |Property { line, key, value }| Variable { name: format!("{}, line {line}", path.display()), key, value };
+            container.apply(entries.into_iter().map(named).collect())?;
+        }
+        container.apply(container.environment.configs(&container.settings)?)?;
+        let named = |(key, value): (&str, &str)| Variable { name: format!("--override {key}"), key: key.into(), value: value.into() };
+        container.apply(overrides.iter().filter_map(|setting| setting.split_once('=')).map(named).collect())?;
+        Ok(container)
+    }
+
+    fn apply(&mut self, variables: Vec<Variable>) -> Result<(), Failure> {
+        // A provider would read the host's files and variables instead of the container's.
+        if let Some(variable) = variables.iter().find(|variable| variable.key == PROVIDERS) {
+            return Err(Failure::usage(format!("{}: config providers are not supported here; set the values themselves", variable.name)));
+        }
+        let settings = &mut self.settings;
+        let mut set = |key: &str, value: &str| config::set(settings, &format!("{key}={value}")).map_err(|error| error.to_string());
+        config_file::take_variables(variables, &mut self.ignored.foreign, &mut set)
+    }
+
+    /// Applies the image's users and certificates to the named client listeners, and checks their security configs. Returns the configs
+    /// that take effect, and the names of the others. Paths are still the container's.
+    pub fn finish(self, listeners: &[&str]) -> Result<(Settings, Vec<String>), Failure> {
+        let Container { settings, environment, mut ignored } = self;
+        let listener = |name: &&str| ListenerConfig { name: (*name).to_owned(), listen: String::new(), advertise: None };
+        let mut config = ServerConfig {
+            settings,
+            listener_name: listeners.first().map(|name| (*name).to_owned()),
+            more_listeners: listeners.iter().skip(1).map(listener).collect(),
+            ..ServerConfig::default()
+        };
+        ignored.names.extend(image_security::apply(&environment, &mut config)?);
+        ignored.take_redundant_jaas(&mut config);
+        config.check_listeners().map_err(|error| Failure::usage(error.to_string()))?;
+        ignored.check_client_properties(&config)?;
+        let unimplemented = config.settings.extract_if(.., |name, _| start_key(name).is_some_and(Key::is_ignored)).map(|(name, _)| name);
+        let names = ignored.names.into_iter().chain(ignored.foreign.into_keys()).chain(unimplemented).collect();
+        Ok((config.settings, names))
+    }
+}
