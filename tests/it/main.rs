@@ -55,6 +55,7 @@ mod cluster_safety;
 mod cluster_secured;
 mod cluster_services;
 mod cluster_state;
+mod compose;
 mod connections;
 mod consumer_groups;
 mod containers;

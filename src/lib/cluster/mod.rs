@@ -65,6 +65,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 pub use compat::*;
+pub use definition::compose::{ComposeProject, PublishedListener, sensitive_node_configs};
 pub use definition::description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, declared_topics, numbered};
 pub use definition::environment::Environment;
 pub use definition::options::{OptionChange, Options};

@@ -125,8 +125,8 @@ impl Home {
     /// Returns the environment variables that tell an application where to find this cluster and its services.
     #[doc(hidden)]
     pub fn variables(&self, state: &ClusterState) -> Vec<(&'static str, OsString)> {
-        let brokers = OsString::from(state.brokers());
-        let mut variables = vec![("KLOG_BROKERS", brokers.clone()), ("BOOTSTRAP_SERVERS", brokers), (VARIABLE, self.folder().into())];
+        let (brokers, published) = (state.brokers().into(), state.application_brokers().into());
+        let mut variables = vec![("KLOG_BROKERS", brokers), ("BOOTSTRAP_SERVERS", published), (VARIABLE, self.folder().into())];
         variables.extend(self.services().into_iter().filter_map(|status| Some((status.service.url_variable(), status.url?.into()))));
         if let Some([java, librdkafka]) = state.client_files() {
             variables.extend([("KLOG_JAVA_PROPERTIES", java.into()), ("KLOG_LIBRDKAFKA_PROPERTIES", librdkafka.into())]);

@@ -1,6 +1,7 @@
 //! `klog cluster`: runs local clusters, injects faults and inspects any cluster.
 
 mod add;
+mod compose;
 mod corrupt;
 mod decommission;
 mod definition;
