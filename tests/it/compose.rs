@@ -168,6 +168,8 @@ fn wurstmeister_advertises_loopback_and_creates_its_topics() {
     assert_eq!(topics(&project.plan("", "")), "orders/2 state/1 cleanup.policy=compact");
     assert_contains(&project.up().stderr, &["advertises loopback instead of broker.example:9092", "'orders' gets replication factor 1"]);
     project.round_trip(0, "");
+    project.klog("topic delete state -y").assert_success();
+    project.klog("cluster reset -y").assert_success();
     project.shows("topic describe state", "compact");
     assert!(!project.path("ran").exists());
 }
@@ -326,12 +328,14 @@ fn init_scripts_are_read_and_never_guessed() {
         ),
         ("rpk topic create a b -p3 -c retention.ms=$((2 * 1000)); rpk topic delete b", "a/3 retention.ms=2000", true),
         ("echo $TOPICS | tr , '\\n' | while IFS=: read -r n p; do @ $n --partitions $p; done", "a/2 b/3", true),
+        ("mk() { @ \"$1\" \"${@:2}\"; }; bin/kafka-storage.sh info; mk a --partitions 3; mk b", "a/3 b/0", true),
         ("@ a; for t in $(cat /topics); do @ $t; done", "a/0", false),
         ("p=1; if grep -q x /y; then p=2; fi; @ a --partitions $p", "", false),
         ("case $MODE in dev) @ a;; esac", "", false),
         ("while read t; do @ $t; done < /topics", "", false),
         ("bash <<EOF\n@ a\nEOF", "", false),
         ("@ 'a", "", false),
+        ("@ a @ b", "", false),
         ("f() { f; f; }; f; @ a", "", false),
         ("/elsewhere/topics.sh", "", false),
     ] {

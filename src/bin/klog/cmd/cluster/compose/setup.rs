@@ -66,12 +66,17 @@ impl Setup {
         }
         if expects_tools {
             let is_in_image = |path: &&String| {
-                path.starts_with("kafka-") || ["/bin/", "/docker/", "/opt/bitnami/"].iter().any(|part| path.contains(part))
+                ["kafka-", "start-kafka.sh", "/run.sh", "/entrypoint.sh"].iter().any(|start| path.starts_with(start))
+                    || ["bin/", "/docker/", "/opt/bitnami/"].iter().any(|part| path.contains(part))
             };
             problems.extend(script.missing.iter().filter(|path| !is_in_image(path)).map(|reason| format!("cannot open {reason}")));
         }
         if script.is_too_long && (expects_tools || !contribution.topics.is_empty()) {
             problems.push("it is too long or nested too deeply".to_owned());
+        }
+        let is_reached = script.commands.iter().any(|words| mentions_setup(&words.join(" ")));
+        if expects_tools && problems.is_empty() && !is_reached && mentions_setup(&service.command.join(" ")) {
+            problems.push("as written, the command never calls the tool that it names; check its quotes".to_owned());
         }
         contribution.is_incomplete = !problems.is_empty();
         for problem in problems {
@@ -93,6 +98,9 @@ impl Setup {
         let (partitions, configs) = (arguments.last("partitions p"), arguments.all("config"));
         match (program_name(words[start]), arguments.operands.as_slice()) {
             ("kafka-topics", operands) if arguments.has("create") => {
+                if arguments.all("topic").len() > 1 {
+                    return Err("one command has --topic twice; separate commands with ';' or '&&'".to_owned());
+                }
                 if arguments.has("replica-assignment") {
                     return Err("--replica-assignment is not supported".to_owned());
                 }

@@ -111,6 +111,11 @@ impl Reader<'_> {
             // The image may define a variable that the file does not.
             return value;
         }
+        if let Some(first) = modifier.strip_prefix(':').and_then(|first| first.parse::<usize>().ok()).filter(|_| text.starts_with("@:")) {
+            // `${@:2}` is the parameters from the second on. `${@:+2}` also parses as a number.
+            let skipped = first.checked_sub(1).filter(|_| !modifier.contains('+'))?;
+            return value.map(|items| items.split(SEPARATOR).skip(skipped).collect::<Vec<_>>().join(SEPARATOR));
+        }
         let operators = [":-", ":=", ":+", ":?", "-", "?", "%%", "%", "##", "#", "//"];
         let (operator, operand) = operators.into_iter().find_map(|operator| Some((operator, modifier.strip_prefix(operator)?)))?;
         let (operand, set) = (self.word(operand), value.clone().filter(|value| !value.is_empty()));
