@@ -80,6 +80,9 @@ func (c *Cluster) Trace(body func(), filters ...string) (requests []Request, err
 	if err := tracer.Wait(); err != nil {
 		return nil, failure("klog cluster trace failed", err, firstLine+string(rest)+stdout.String())
 	}
+	if bytes.Contains(rest, []byte("klog: lost ")) {
+		return nil, fmt.Errorf("the trace is incomplete: use a narrower filter\n%s", rest)
+	}
 	for decoder := json.NewDecoder(&stdout); err == nil && decoder.More(); {
 		requests = append(requests, Request{})
 		err = decoder.Decode(&requests[len(requests)-1])

@@ -63,6 +63,9 @@ async function startKlog({ nodes, configs = {}, topics = [], registry, tls, sasl
         }
       }
       const lines = (await tracer.finish('klog cluster trace failed')).split('\n');
+      if (tracer.output.stderr.includes('klog: lost ')) {
+        throw new Error(`the trace is incomplete: use a narrower filter\n${tracer.output.stderr}`);
+      }
       return lines.filter(Boolean).map((line) => JSON.parse(line));
     },
     waitForGroup: (group, { timeoutMs = 30000, ...options } = {}) =>
@@ -92,6 +95,7 @@ function launch(args, env) {
   const closed = once(child, 'close');
   return {
     child,
+    output,
     /** Returns the first line of a stream, or undefined if klog exits first. @param {'stdout' | 'stderr'} stream */
     async firstLine(stream) {
       while (!output[stream].includes('\n')) {

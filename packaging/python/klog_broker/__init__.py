@@ -113,7 +113,7 @@ class Klog:
         requests: list[dict[str, Any]] = []
         command = [self._binary, "cluster", "trace", "--json", *_flags(**filters)]
         with tempfile.TemporaryFile() as output:
-            process = subprocess.Popen(command, stdin=DEVNULL, stdout=output, stderr=PIPE, env={**os.environ, **self._cli_env})
+            process = subprocess.Popen(command, stdin=DEVNULL, stdout=output, stderr=PIPE, bufsize=0, env={**os.environ, **self._cli_env})
             try:
                 assert process.stderr
                 first_line = process.stderr.readline()
@@ -128,6 +128,8 @@ class Klog:
             output.seek(0)
             if not is_attached or process.returncode != 0:
                 raise _error("klog cluster trace failed", stderr if is_attached else first_line + output.read(), process.returncode)
+            if b"klog: lost " in stderr:
+                raise KlogError(f"the trace is incomplete: use a narrower filter\n{stderr.decode()}")
             requests.extend(json.loads(line) for line in output)
 
     def wait_for_group(self, group: str, *, topic: str | None = None, members: int | None = None, timeout: float = 30) -> None:

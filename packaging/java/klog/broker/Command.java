@@ -42,9 +42,9 @@ final class Command {
             // klog may exit without reading its input. The exit code tells whether that is a failure.
         }
         int code = await(process::waitFor);
-        if (code == 0) return await(stdout.all::get);
+        if (code == 0) return stdout.text();
         // With --json, the error is on stdout.
-        String message = await(stderr.all::get) + (isJson ? await(stdout.all::get) : "");
+        String message = stderr.text() + (isJson ? stdout.text() : "");
         throw new KlogException(what + " (exit code " + code + "):\n" + message.strip(), null);
     }
 
@@ -79,6 +79,11 @@ final class Command {
         /** Waits for the first line. Returns an empty string if there is no output. */
         String firstLine() {
             return await(first::get);
+        }
+
+        /** Waits for the end of the stream and returns all of it. */
+        String text() {
+            return await(all::get);
         }
 
         private void read(InputStream stream) {

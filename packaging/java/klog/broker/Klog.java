@@ -186,6 +186,8 @@ public final class Klog implements AutoCloseable {
             }
         }
         String lines = tracer.finish(NO_INPUT, "klog cluster trace failed");
+        String notes = tracer.stderr.text();
+        if (notes.contains("klog: lost ")) throw new KlogException("the trace is incomplete: use a narrower filter\n" + notes, null);
         return lines.lines().map(Json::<Map<String, Object>>parse).collect(Collectors.toList());
     }
 
