@@ -29,7 +29,7 @@ export async function adminChecks({ origin, prefix }) {
     await shows("tbody", /retention.ms 3600000 1 h topic/);
     await follow("Edit retention.ms");
     await page.check("[name=unset]");
-    await submit("Save");
+    await confirmAndLoad("Save");
     await eventually(() => assert.match(retention(), /604800000/));
 
     await follow("Manage");

@@ -101,7 +101,8 @@ export async function recordChecks({ origin, prefix }) {
     await shows(".record-detail :is(pre, dd)", /^300 0000 68 69 hi .*01 2c = 300$/);
     await follow("Edit and resend");
     await submit("Produce record");
-    assert.equal(consume(topic)[2].key_b64, long(300));
+    const [, original, copy] = consume(topic).map(contents);
+    assert.deepEqual(copy, original);
     await records(topic, { value_format: "double" });
     assert.deepEqual(await listed(".value"), ["hi", "hi", "hi"]);
     await shows("#scan-warnings", /cannot be decoded.*double/);
