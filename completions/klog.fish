@@ -149,6 +149,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l retry-delay -d 'Wa
 complete -c klog -n "__fish_klog_using_subcommand consume" -s o -l offset -d 'Start offset, @TIME or range [default: start]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s c -l count -d 'Exit after N records' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l tail -d 'Start with the last N records across partitions' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l backlog -d 'Print what GROUP has not read yet, then exit' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l order -d '\'time\' merges partitions by timestamp' -r -f -a "time\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l registry -d 'Schema registry' -r
@@ -170,6 +171,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -s X -l property -d '
 complete -c klog -n "__fish_klog_using_subcommand consume" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l profile -d 'Use the brokers and client properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s r -l regex -d 'Treat topic names as regular expressions'
+complete -c klog -n "__fish_klog_using_subcommand consume" -l last-per-key -d 'Print the current value of each key, then exit'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s e -l exit -d 'Exit at the current end of the partitions'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s J -l json-lines -d 'Print each record as a line of JSON'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s Z -l null -d 'Print null keys and values (tombstones) as NULL'
@@ -180,26 +182,30 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l no-headers -d 'Omi
 complete -c klog -n "__fish_klog_using_subcommand consume" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "create" -d 'Create topics'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "list" -d 'List topics with record counts and sizes'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "describe" -d 'Show partitions, leaders, replicas, ISR, offsets and configs'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "delete" -d 'Delete topics and all their records'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "config" -d 'Show and change topic configs'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "grow" -d 'Add partitions to a topic'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "replicas" -d 'Change the replication factor or reassign partitions'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "trim" -d 'Delete the records before an offset or time'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "offsets" -d 'Show start and end offsets, or look up offsets by time'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "apply" -d 'Create or update topics to match a YAML file'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy" -f -a "copy" -d 'Copy a topic\'s configs and records to another topic'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "create" -d 'Create topics'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "list" -d 'List topics with record counts and sizes'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "describe" -d 'Show partitions, leaders, replicas, ISR, offsets and configs'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "delete" -d 'Delete topics and all their records'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "config" -d 'Show and change topic configs'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "grow" -d 'Add partitions to a topic'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "replicas" -d 'Change the replication factor or reassign partitions'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "trim" -d 'Delete the records before an offset or time'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "offsets" -d 'Show start and end offsets, or look up offsets by time'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "apply" -d 'Create or update topics to match a YAML file'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "copy" -d 'Copy a topic\'s configs and records to another topic'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "redrive" -d 'Send dead letters back to their original topics'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "wait" -d 'Wait until a topic has a number of records'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "compact" -d 'Compact a topic now, on a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "expire" -d 'Apply retention now, on a local cluster'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s p -l partitions -d 'Number of partitions' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s r -l replicas -d 'Replication factor' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s c -l config -d 'Set a topic config (repeatable)' -r
@@ -235,6 +241,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l profile -d 'Use the brokers and client properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s r -l regex -d 'Treat names as regular expressions'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l groups -d 'Also list the groups that read each topic, and their lag'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data and errors'
@@ -341,6 +348,11 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s r -l replicas -d 'Replication factor [default: same as the source]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s c -l config -d 'Override a config on the target (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l txn -d 'Copy exactly once with this transactional ID' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s o -l offset -d 'Start offset, @TIME or range [default: start]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l jq -d 'Select the records for which EXPR is true' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s s -l deserializer -d 'Decode records for --grep and --jq' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l registry -d 'Schema registry for -s' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -352,23 +364,71 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "list" -d 'List groups with state, members and lag'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "describe" -d 'Show members, assignments, committed offsets and lag'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "reset" -d 'Reset a group\'s committed offsets'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "export" -d 'Print committed offsets as CSV (topic,partition,offset)'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "delete" -d 'Delete empty groups and their committed offsets'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "forget" -d 'Delete committed offsets for topics a group no longer consumes'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "kick" -d 'Remove members from a group and trigger a rebalance'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config" -f -a "config" -d 'Show and change group configs'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l to -d 'Target topic [default: each record\'s original]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s o -l offset -d 'Start offset, @TIME or range [default: start]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l jq -d 'Select the records for which EXPR is true' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s s -l deserializer -d 'Decode records for --grep and --jq' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l registry -d 'Schema registry for -s' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l again -d 'Also send the records that earlier runs sent'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l dry-run -d 'Show the changes without making them'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s n -l records -d 'Wait for at least N records' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l timeout -d 'Fail after this long [default: 30s]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "list" -d 'List groups with state, members and lag'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "describe" -d 'Show members, assignments, committed offsets and lag'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "reset" -d 'Reset a group\'s committed offsets'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "export" -d 'Print committed offsets as CSV (topic,partition,offset)'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "delete" -d 'Delete empty groups and their committed offsets'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "forget" -d 'Delete committed offsets for topics a group no longer consumes'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "kick" -d 'Remove members from a group and trigger a rebalance'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "config" -d 'Show and change group configs'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "wait" -d 'Wait until a group has caught up, or has its members'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -460,6 +520,18 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -f -a "get" -d 'Show config values and their sources'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -f -a "set" -d 'Set group configs'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -f -a "unset" -d 'Reset group configs to their defaults'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s t -l topic -d 'Wait only for this topic (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l members -d 'Wait until the group is stable with N members' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l timeout -d 'Fail after this long [default: 30s]' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -650,45 +722,49 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "up" -d 'Start a local cluster, or restart its stopped nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "run" -d 'Run a command against a temporary cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "status" -d 'Show the state of each node in a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "kill" -d 'Kill nodes to simulate a crash (SIGKILL)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "pause" -d 'Pause nodes to simulate a hang (SIGSTOP)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "resume" -d 'Resume paused nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "stop" -d 'Stop nodes gracefully, transferring leadership first'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "start" -d 'Start stopped nodes on their previous ports'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "restart" -d 'Restart nodes gracefully'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "isolate" -d 'Isolate nodes from the rest of the cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "partition" -d 'Create a network partition between two sets of nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "delay" -d 'Delay the messages that a node sends to other nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "corrupt" -d 'Corrupt a record batch on one node\'s disk'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "heal" -d 'Remove the network faults of isolate, partition and delay'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "add" -d 'Add a node to a running cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "decommission" -d 'Reassign a node\'s partitions, then remove it permanently'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "logs" -d 'Print the log output of nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "issuer" -d 'Serve OAuth tokens for a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "down" -d 'Stop a local cluster and keep its data'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "rm" -d 'Delete a local cluster and all its data'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "list" -d 'List local clusters'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "info" -d 'Show any cluster\'s brokers, controller, features and APIs'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "elect" -d 'Run a preferred or unclean leader election'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "quorum" -d 'Show any cluster\'s controller quorum, or change its voters'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt heal add decommission logs issuer down rm list ls info elect quorum unregister" -f -a "unregister" -d 'Remove a retired broker from any cluster\'s metadata'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "up" -d 'Start a local cluster, or restart its stopped nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "run" -d 'Run a command against a temporary cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "status" -d 'Show the state of each node in a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "kill" -d 'Kill nodes to simulate a crash (SIGKILL)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "pause" -d 'Pause nodes to simulate a hang (SIGSTOP)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "resume" -d 'Resume paused nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "stop" -d 'Stop nodes gracefully, transferring leadership first'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "start" -d 'Start stopped nodes on their previous ports'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "restart" -d 'Restart nodes gracefully'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "isolate" -d 'Isolate nodes from the rest of the cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "partition" -d 'Create a network partition between two sets of nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "delay" -d 'Delay the messages that a node sends to other nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "corrupt" -d 'Corrupt a record batch on one node\'s disk'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "fault" -d 'Inject errors, delays and disconnects into client requests'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "heal" -d 'Remove network faults and request faults'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "snapshot" -d 'Save and restore the data of a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "reset" -d 'Empty a local cluster and load its cluster file again'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "add" -d 'Add a node to a running cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "decommission" -d 'Reassign a node\'s partitions, then remove it permanently'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "logs" -d 'Print the log output of nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "trace" -d 'Stream the client requests to a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "issuer" -d 'Serve OAuth tokens for a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "down" -d 'Stop a local cluster and keep its data'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "rm" -d 'Delete a local cluster and all its data'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "list" -d 'List local clusters'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "info" -d 'Show any cluster\'s brokers, controller, features and APIs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "elect" -d 'Run a preferred or unclean leader election'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "quorum" -d 'Show any cluster\'s controller quorum, or change its voters'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "unregister" -d 'Remove a retired broker from any cluster\'s metadata'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s n -l nodes -d 'Number of nodes [default: 3 for a new cluster]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l name -d 'Same as the NAME argument' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l data -d 'Parent of the nodes\' data directories' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l port -d 'Port of the first node [default: 9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s f -l file -d 'Read the cluster definition from a YAML file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s f -l file -d 'Read a cluster.yaml or a Docker Compose file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l sasl -d 'Require SASL, with a generated user' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l expose -d 'Add a listener that containers reach at HOST' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l with -d 'Also run services: registry, console' -r
@@ -701,29 +777,33 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l profile -d 'Use the brokers and client properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s d -l detach -d 'Run the cluster in the background'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l tls -d 'Require TLS, with a generated CA and certificate'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l dry-run -d 'Only show what a Compose file would start'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s n -l nodes -d 'Number of nodes [default: 3]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s f -l file -d 'Read the cluster definition from a YAML file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s n -l nodes -d 'Number of nodes [default: 3, or 1 with --hold]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s f -l file -d 'Read a cluster.yaml or a Docker Compose file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l sasl -d 'Require SASL, with a generated user' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l expose -d 'Add a listener that containers reach at HOST' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l with -d 'Also run services: registry, console' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l without -d 'Turn off tls, sasl, expose, registry or console' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l set -d 'Set a broker config on every node (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l topic -d 'Create a topic (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l profile -d 'Use the brokers and client properties of this profile' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l tls -d 'Require TLS, with a generated CA and certificate'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l hold -d 'Run no command: print JSON and wait for stdin to close'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s f -l file -d 'Select the cluster of a cluster.yaml or Compose file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -840,6 +920,19 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "add" -d 'Inject a fault into matching client requests'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "list" -d 'List the request faults and their hit counts'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "remove" -d 'Remove request faults'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "clear" -d 'Remove all request faults'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l name -d 'Local cluster name' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -850,6 +943,31 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "save" -d 'Save records, offsets, schemas, users and configs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "restore" -d 'Replace all data with a snapshot'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "list" -d 'List the snapshots'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "delete" -d 'Delete a snapshot'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l name -d 'Local cluster name' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l port -d 'Port of the new node [default: auto]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -885,6 +1003,24 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l api -d 'Match this API, e.g. Produce' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s t -l topic -d 'Match this topic' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s p -l partition -d 'Match this partition' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s g -l group -d 'Match this group' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l txn-id -d 'Match this transactional id' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l client-id -d 'Match this client.id' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l node -d 'Match requests to this node' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s a -l all -d 'Also show heartbeats and empty fetches'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l name -d 'Local cluster name' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l listen -d 'Address to listen on [default: 127.0.0.1:0]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -897,6 +1033,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s f -l file -d 'Select the cluster of a cluster.yaml or Compose file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -985,6 +1122,7 @@ complete -c klog -n "__fish_klog_using_subcommand top" -s q -l quiet -d 'Print o
 complete -c klog -n "__fish_klog_using_subcommand top" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand console" -l listen -d 'Listen address [default: 127.0.0.1:8080]' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l public-url -d 'URL at which a proxy serves the console' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l tls-cert -d 'Serve HTTPS with this certificate' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l tls-key -d 'PEM private key, if it is not in the --tls-cert file' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l registry -d 'Schema registry' -r
@@ -1480,7 +1618,7 @@ function __klog_has_names
     set -q __klog_names[1]
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'
-complete -c klog -n __klog_has_names -l group -l name -l profile -l share -l topic -s g -s t -x -a '$__klog_names'
+complete -c klog -n __klog_has_names -l backlog -l group -l name -l profile -l share -l to -l topic -s g -s t -x -a '$__klog_names'
 for link in klog-serve klog-produce klog-consume klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
     complete -c $link -w (string replace - ' ' $link)
 end

@@ -98,6 +98,9 @@ pub fn load(first: &Path, overrides: &[PathBuf], flags: &Flags<'_>, out: Output)
     Ok((description, Environment::of_compose_file(first, changes, &setup.users)?, summary))
 }
 
+/// A service and one of its published ports.
+type ServicePort<'s> = (&'s Service, HostPort);
+
 /// A service that Compose would start.
 struct Active<'a> {
     service: &'a Service,
@@ -156,7 +159,7 @@ impl Translation<'_> {
     }
 
     /// Reads all scripts, then the brokers, which they may configure. Also returns the ports of Redpanda's registry.
-    fn read_brokers<'s>(&mut self, active: &[Active<'s>]) -> Result<(Vec<Broker>, Vec<(&'s Service, HostPort)>), Failure> {
+    fn read_brokers<'s>(&mut self, active: &[Active<'s>]) -> Result<(Vec<Broker>, Vec<ServicePort<'s>>), Failure> {
         let is_broker = |each: &&Active| each.role == Role::Broker;
         for each in active.iter().filter(is_broker) {
             self.require(each.service)?;
