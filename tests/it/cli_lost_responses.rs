@@ -231,6 +231,7 @@ fn truncation_is_reported_and_fails_a_transactional_copy() {
     let cases =
         [("consume t -o 3 -e", 1, 0, "t-0: the log ends or was truncated before offset 3"), ("topic copy t c --txn id", 2, 1, twice)];
     for (words, fetch_count, code, expected) in cases {
+        proxy.wait_until_idle();
         for _ in 0..fetch_count {
             proxy.modify_next(|requested: &mut FetchRequest| {
                 let partition = &mut requested.topics[0].partitions[0];

@@ -13,7 +13,7 @@ use klog::wire::codec::{Reader, Wire as _, Writer};
 use klog::wire::error::ErrorCode;
 use klog::wire::header::{RequestHeader, encode_request, write_response_header};
 
-use crate::support::Node;
+use crate::support::{Node, TEST_TIMEOUT, until};
 
 /// Runs before a request is forwarded. It gets the request, a function that runs `klog` against the node, and the client's connection. It
 /// may modify the request; clearing it closes the connection.
@@ -157,6 +157,12 @@ impl ProxiedNode {
     /// While this is set, every request closes its connection.
     pub fn set_disconnected(&self, is_disconnected: bool) {
         self.is_disconnected.store(is_disconnected, Ordering::Relaxed);
+    }
+
+    /// Waits until every connection has ended, so that no request of an earlier client can trigger a later hook.
+    pub fn wait_until_idle(&self) {
+        // The proxy and its listener hold one reference each, and so does every connection.
+        until("the proxy's connections end", TEST_TIMEOUT, || (Arc::strong_count(&self.hooks) == 2).then_some(()));
     }
 
     /// Whether all hooks have run.

@@ -41,7 +41,7 @@ export async function adminChecks({ origin, prefix }) {
     await shows("form [role=alert]", /to confirm the deletion/);
     await page.fill("[name=confirm]", topic);
     await submit("Delete topic");
-    await eventually(() => assert.ok(!klog("topic list --names").includes(topic)));
+    await eventually(() => assert.ok(!klog("topic list --names").split("\n").includes(topic)));
   });
 
   await check("the keyboard works, and live updates keep focus and selection", async () => {
@@ -170,7 +170,7 @@ export async function adminChecks({ origin, prefix }) {
     await submit("Preview");
     await submit("Reset 1 partition");
     await shows("#offsets .num", /0 5 10 5$/);
-    await page.locator(".chart polygon").waitFor();
+    await page.locator(".chart polygon:visible").waitFor();
   });
 
   await check("a share group shows members and lag, and is reset", async () => {

@@ -49,7 +49,7 @@ export async function faultChecks({ origin, prefix }) {
 
   await check("the overview charts throughput, and pauses, isolates and heals nodes", async () => {
     await open(origin);
-    await page.locator(".chart polygon").nth(1).waitFor();
+    await page.locator(".chart polygon:visible").nth(1).waitFor();
     for (const [fault, state, repair] of [["Pause", "paused", "Resume"], ["Isolate", "isolated", "Heal"]]) {
       await press(`${fault} node 1`);
       await shows("#node-1", new RegExp(state));

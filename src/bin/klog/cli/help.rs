@@ -75,11 +75,13 @@ pub fn is_repeatable(arg: &Arg) -> bool {
 /// Lists the flags that `-h` only names, in lines of at most 80 columns.
 fn format_secondary_flags(args: &[Arg]) -> String {
     let mut lines: Vec<String> = Vec::new();
-    for long in args.iter().filter(|arg| arg.is_hide_short_help_set()).filter_map(Arg::get_long) {
+    for arg in args.iter().filter(|arg| arg.is_hide_short_help_set()) {
+        let Some(long) = arg.get_long() else { continue };
+        let flag = arg.get_short().map_or_else(|| format!("--{long}"), |letter| format!("-{letter}/--{long}"));
         match lines.last_mut() {
-            Some(line) if line.len() + ", --,".len() + long.len() <= 80 => *line += &format!(", --{long}"),
-            Some(_) => lines.push(format!("            --{long}")),
-            None => lines.push(format!("More:       --{long}")),
+            Some(line) if line.len() + ", ,".len() + flag.len() <= 80 => *line += &format!(", {flag}"),
+            Some(_) => lines.push(format!("            {flag}")),
+            None => lines.push(format!("More:       {flag}")),
         }
     }
     if lines.is_empty() { String::new() } else { lines.join(",\n") + "\n" }
