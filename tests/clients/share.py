@@ -111,7 +111,8 @@ class Run:
         causes = {'poison': 'Offset delivery count exceeded the threshold.'}
         if worker.name != 'klog':
             causes['reject'] = 'Offset rejected by client.'
-        expected = {(one['key'], one['value'], one['partition'] % 2, self.topic, str(one['partition']), str(one['offset']), worker.group, cause)
+        expected = {(one['key'], one['value'], one['partition'] % 2, self.topic, str(one['partition']), str(one['offset']),
+                     worker.group, cause)
                     for one in self.records(self.topic) if (cause := causes.get(one['value'].split('-')[0]))}
         letters = [(one['key'], one['value'], one['partition'], *(h['value'] for h in one['headers'] if not h['name'].endswith('.count')))
                    for one in self.records(f'dlq.{worker.group}')]
