@@ -53,7 +53,7 @@ fn name() -> String {
     NAME.to_owned()
 }
 
-/// Where an error of a partition goes.
+/// The position of a partition-level error.
 #[allow(unused_variables, unused_mut)]
 const INNERMOST: &[Row] = rows! { |r, v, id|
     k00_produce::ProduceRequest {
@@ -168,7 +168,7 @@ const INNERMOST: &[Row] = rows! { |r, v, id|
         => r.responses[0].error_code;
 };
 
-/// Where an error of the whole request goes, for the APIs that have both kinds. The requests are those of [`INNERMOST`].
+/// The position of a top-level error, for the APIs that have both kinds. The requests are those of [`INNERMOST`].
 #[allow(unused_variables, unused_mut)]
 const OUTERMOST: &[Row] = rows! { |r, v, id|
     k01_fetch::FetchRequest {} => if v < 7 { r.responses[0].partitions[0].error_code } else { r.error_code };

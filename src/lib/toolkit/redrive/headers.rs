@@ -17,7 +17,7 @@ const ERROR_PREFIXES: [&[u8]; 10] = [
     b"springDeserializerException",
 ];
 
-/// What the error headers say about a record's last failure. The values are not validated.
+/// The error headers of a record's last failure. The values are not validated.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ErrorHeaders<'a> {
     /// The framework that wrote the headers. `None` if the record has none that name an origin or an error.
@@ -26,7 +26,7 @@ pub struct ErrorHeaders<'a> {
     pub partition: Option<&'a [u8]>,
     pub offset: Option<&'a [u8]>,
     error: Option<&'a [u8]>,
-    /// Spring wraps each exception of a listener in the same class, so the root cause says more.
+    /// Spring wraps each exception of a listener in the same class, so the root cause is more specific.
     cause: Option<&'a [u8]>,
 }
 

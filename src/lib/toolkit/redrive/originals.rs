@@ -41,7 +41,7 @@ pub struct Original {
     headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
-/// Where the key, the value and the headers to send come from.
+/// The source of the key, value and headers to send.
 pub enum Contents<'a> {
     /// The dead letter is a complete copy.
     Own,
@@ -83,7 +83,7 @@ impl<'a> Originals<'a> {
         })
     }
 
-    /// The inner error says why the record is unavailable. The outer one is a failure that a later run may not have.
+    /// The inner error is the reason why the record is unavailable. The outer error may be transient.
     fn find(&mut self, tp: &TopicPartition, offset: Offset) -> Result<Result<&Original, String>, ToolError> {
         let covers = |window: &Window| window.offsets.contains(&offset) && window.tp == *tp;
         if !self.windows.iter().rev().any(covers) {

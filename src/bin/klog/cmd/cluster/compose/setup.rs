@@ -16,7 +16,7 @@ const SWITCHES: &str = "create alter delete list describe if-not-exists if-exist
     dry d compact ignore-cluster-id ignore-formatted standalone";
 const NOT_KNOWN: &str = "an argument is known only when the script runs";
 
-/// What the project sets up once its brokers run.
+/// The set-up that the project applies after its brokers have started.
 #[derive(Default)]
 pub struct Setup {
     pub topics: Vec<Topic>,
@@ -29,7 +29,7 @@ pub struct Setup {
     pub warnings: BTreeSet<String>,
 }
 
-/// What one service contributes.
+/// One service's part of the set-up.
 #[derive(Default)]
 pub struct Contribution {
     pub topics: BTreeSet<String>,
