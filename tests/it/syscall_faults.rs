@@ -354,12 +354,22 @@ fn slow_topic_creation_does_not_block_other_topics() {
 /// second. If one task wrote its 50 files without yielding, both timeouts would expire.
 #[test]
 fn first_appends_to_many_partitions_do_not_block_other_topics() {
+    check_first_appends_with_slow_nodes(&[1, 2, 3]);
+}
+
+/// Node 1 sends 50 first batches in one response. If its followers applied them all before they fetched again, it would resign.
+#[test]
+fn slow_followers_keep_fetching_during_first_appends() {
+    check_first_appends_with_slow_nodes(&[2, 3]);
+}
+
+fn check_first_appends_with_slow_nodes(slow: &[i32]) {
     let system = FaultySystem::new();
     let cluster = system.start_cluster_with(4_000, &SLOW_ELECTIONS, &[("TOKIO_WORKER_THREADS", "1")]);
     cluster.create("t", &[1, 2, 3], &[]);
     assert!(cluster.sandbox.command(&["topic", "create", "wide", "-r", "3", "-p", "150"]).output().unwrap().status.success());
     let lines = cluster.sandbox.path("lines");
     fs::write(&lines, (0..1_000).map(|key| format!("{key}:a\n")).collect::<String>()).unwrap();
-    system.inject("rename", IS_SLOW);
+    slow.iter().for_each(|id| system.inject(&format!("rename.{}", cluster.node_status(*id, "pid")), IS_SLOW));
     check_does_not_block(&cluster, cluster.sandbox.command(&["produce", "wide", "-K:", "-l"]).arg(lines));
 }

@@ -20,6 +20,7 @@ use crate::wire::api::k01_fetch::{FetchResponse, ResponsePartition};
 use crate::wire::api::k02_list_offsets as k02;
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
+use crate::wire::records::split_batches;
 
 use super::Replicator;
 use super::session::{FetchLimits, FollowerSession, Key, PartitionFetch};
@@ -37,6 +38,9 @@ const RELEASE_RETRY_MS: u64 = 20;
 const REPEATED_PARTITIONS_MAX: usize = 256;
 /// The first backoff after a failure. It doubles up to `replica.fetch.backoff.ms`.
 const BACKOFF_MS_MIN: u64 = 10;
+/// How long one response may spend on starting leader epochs. Each start writes a file, and the leader's other partitions would fall out
+/// of the ISR while thousands are written. The remaining records are fetched again.
+const NEW_EPOCHS_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// A partition that this fetcher replicates.
 struct Followed {
@@ -272,6 +276,7 @@ impl Fetcher {
 
     async fn handle_response(&mut self, response: FetchResponse, requested: &BTreeMap<Key, PartitionFetch>) {
         let (mut checkpoint_all, mut checkpoint_start, mut began) = (false, false, Instant::now());
+        let mut first_new_epoch = None;
         for topic in response.responses {
             for result in topic.partitions {
                 // Appends may create files, and there is one fetcher per leader. Without yielding, they could occupy all workers and starve
@@ -283,7 +288,11 @@ impl Fetcher {
                 let Some(key) = key(topic.topic_id, result.partition_index) else { continue };
                 let (Some(requested), Some(followed)) = (requested.get(&key), self.followed.get(&key)) else { continue };
                 self.charge_throttle(&followed.partition, &result);
-                if result.records.bytes().is_some_and(|records| !records.is_empty()) {
+                if let Some(records) = result.records.bytes().filter(|records| !records.is_empty()) {
+                    if starts_epoch(requested, records) && first_new_epoch.get_or_insert_with(Instant::now).elapsed() >= NEW_EPOCHS_TIME_MAX
+                    {
+                        continue;
+                    }
                     self.session.served(key);
                 }
                 let action = self.handle_partition(Arc::clone(&followed.partition), *requested, result).await;
@@ -366,6 +375,13 @@ impl Fetcher {
         let [start, end] = found;
         Some((start?, end?))
     }
+}
+
+/// Returns whether appending the fetched records would start a leader epoch in the log.
+fn starts_epoch(requested: &PartitionFetch, records: &[u8]) -> bool {
+    let latest = requested.position.last_epoch;
+    latest < Some(requested.position.leader_epoch)
+        && split_batches(records).flatten().any(|batch| LeaderEpoch::new(batch.header().leader_epoch) > latest)
 }
 
 fn key(topic: crate::types::TopicId, index: i32) -> Option<Key> {
