@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use tokio::sync::{Notify, oneshot};
 
+use super::compressor::{CompressionJob, POOLED_BYTES_MIN};
 use super::{NewRecord, PushError, RecordMetadata};
 use crate::client::{ClientError, Cluster, Codec, ProducerConfig, TopicInfo, lock};
 use crate::types::{BrokerId, PartitionIndex, TopicId, TopicName, TopicPartition, WallMs, limits};
@@ -28,6 +29,22 @@ pub(super) struct OpenBatch {
     pub(super) opened: Instant,
     /// Bytes charged to `buffer.memory`.
     pub(super) charged: usize,
+    /// Set while the pool has the records. `builder` is empty then.
+    pub(super) job: Option<Arc<CompressionJob>>,
+}
+
+impl OpenBatch {
+    fn is_for_pool(&self) -> bool {
+        self.builder.needs_compression() && self.builder.bytes_len() >= POOLED_BYTES_MIN
+    }
+
+    /// Takes the records back from the pool.
+    fn reclaimed(mut self) -> OpenBatch {
+        if let Some(job) = self.job.take() {
+            self.builder = job.reclaim();
+        }
+        self
+    }
 }
 
 /// The unsent batches of one partition.
@@ -82,8 +99,10 @@ pub(super) struct Accumulator {
     announced: Mutex<Vec<Arc<PartitionQueue>>>,
     /// Wakes the sender.
     pub(super) wake: Notify,
-    /// Wakes the sender for a new batch that may linger. Unlike `wake`, it can be served late.
+    /// Wakes the sender for a new batch that may linger, or for one of several compressed ones. Unlike `wake`, it can be served late.
     pub(super) opened: Notify,
+    /// The number of batches that the pool has not compressed yet.
+    pub(super) compressing: AtomicUsize,
     charged: AtomicUsize,
     /// The number of queues that have ever had a batch.
     queues_count: AtomicUsize,
@@ -149,6 +168,8 @@ pub(super) enum Head {
     Empty,
     /// The open batch lingers until this time.
     Lingers(Instant),
+    /// The pool wakes the sender when it has compressed the batch.
+    Compressing,
     Ready(OpenBatch),
 }
 
@@ -288,7 +309,7 @@ impl Accumulator {
             return Err(PushError::TooLarge { bytes_len, bytes_max: i32::MAX as usize });
         }
         let waiters = waiter.map(|waiter| (0, waiter)).into_iter().collect();
-        let opened = OpenBatch { builder, tags, waiters, opened: Instant::now(), charged };
+        let opened = OpenBatch { builder, tags, waiters, opened: Instant::now(), charged, job: None };
         self.outstanding.fetch_add(1, Ordering::AcqRel);
         if let Some(full) = state.open.replace(opened) {
             state.full.push_back(full);
@@ -449,33 +470,35 @@ impl Drop for Flushing<'_> {
     }
 }
 
-impl QueueState {
-    fn ready(&mut self, batch: OpenBatch) -> Head {
-        self.last_size = Some((batch.builder.bytes_len(), batch.tags.len()));
-        Head::Ready(batch)
-    }
-}
-
 impl PartitionQueue {
     pub(super) fn new(tp: TopicPartition) -> Arc<PartitionQueue> {
         Arc::new(PartitionQueue { tp, state: Mutex::default(), pinned: Mutex::default() })
     }
 
-    /// Takes the first batch if it is full or due. `due_at` maps a batch's opening time to the end of its linger, which `forced` ignores.
-    pub(super) fn head(&self, now: Instant, forced: bool, due_at: impl FnOnce(Instant) -> Instant) -> Head {
-        let mut state = lock(&self.state);
-        if let Some(full) = state.full.pop_front() {
-            return state.ready(full);
+    /// Takes the first batch if it is full or due. `due_at` maps a batch's opening time to the end of its linger.
+    ///
+    /// Large batches are compressed first. All full ones go to the pool at once, so that even one partition uses every core.
+    pub(super) fn head(&self, accumulator: &Arc<Accumulator>, now: Instant, due_at: impl FnOnce(Instant) -> Instant) -> Head {
+        let state = &mut *lock(&self.state);
+        if state.full.is_empty() {
+            let Some(at) = state.open.as_ref().map(|open| due_at(open.opened)) else {
+                state.announced = false;
+                return Head::Empty;
+            };
+            if now < at {
+                return Head::Lingers(at);
+            }
+            state.full.extend(state.open.take());
         }
-        let Some(open) = &state.open else {
-            state.announced = false;
-            return Head::Empty;
+        for batch in state.full.iter_mut().filter(|batch| batch.is_for_pool()) {
+            batch.job = Some(CompressionJob::start(&mut batch.builder, accumulator));
+        }
+        let Some(batch) = state.full.pop_front_if(|batch| batch.job.as_ref().is_none_or(|job| job.is_done())) else {
+            return Head::Compressing;
         };
-        let at = due_at(open.opened);
-        if !forced && now < at {
-            return Head::Lingers(at);
-        }
-        state.open.take().map_or(Head::Empty, |open| state.ready(open))
+        let batch = batch.reclaimed();
+        state.last_size = Some((batch.builder.bytes_len(), batch.tags.len()));
+        Head::Ready(batch)
     }
 
     /// Returns whether the queue is empty. If so, the next record announces it again.
@@ -492,7 +515,7 @@ impl PartitionQueue {
         let old = |batch: &OpenBatch| before.is_none_or(|before| batch.opened <= before);
         let mut taken = Vec::new();
         while state.full.front().is_some_and(old) {
-            taken.extend(state.full.pop_front());
+            taken.extend(state.full.pop_front().map(OpenBatch::reclaimed));
         }
         if state.full.is_empty() && state.open.as_ref().is_some_and(old) {
             taken.extend(state.open.take());
@@ -572,6 +595,32 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn pooled_batches_keep_their_order_and_can_be_failed_at_any_time() {
+        let config = ProducerConfig { compression: Codec::Zstd(None), batch_bytes: 1, ..ProducerConfig::default() };
+        let (accumulator, topic) = (Arc::new(Accumulator::new(config)), TopicName::new("t").expect("valid"));
+        let queue = PartitionQueue::new(TopicPartition { topic, partition: PartitionIndex::new(0).expect("valid") });
+        // The small batches bypass the pool, and must not overtake the others.
+        let lengths = [1 << 20, 10, POOLED_BYTES_MIN, 10, 1 << 19, 1 << 18, 10, 1 << 17];
+        for len in lengths {
+            let record = NewRecord { value: Some(&vec![7; len]), ..NewRecord::default() };
+            accumulator.push(&queue, &record, &mut WriterState::default(), 0, None).expect("fits");
+        }
+        let mut batches = Vec::new();
+        while batches.len() < 3 {
+            match queue.head(&accumulator, Instant::now(), |opened| opened) {
+                Head::Ready(open) => batches.push(open),
+                _ => tokio::select! { () = accumulator.wake.notified() => (), () = accumulator.opened.notified() => () },
+            }
+        }
+        assert_eq!(batches.iter().map(|open| open.builder.needs_compression()).collect::<Vec<_>>(), [false, true, false]);
+        let mut found = Vec::new();
+        for open in batches.into_iter().chain(queue.take_older(None)) {
+            super::super::batch::visit(&open.builder.finish(), |_, _, record| found.extend(record.value.map(<[u8]>::len)));
+        }
+        assert_eq!(found, lengths);
+    }
+
+    #[tokio::test]
     async fn capacity_wait_ends_when_the_record_fits() {
         let accumulator = Arc::new(Accumulator::new(ProducerConfig { buffer_bytes: 200_000, ..ProducerConfig::default() }));
         let topic = TopicName::new("t").expect("valid");
@@ -586,7 +635,7 @@ mod tests {
         let Err(PushError::Full { bytes_len }) = push(&queues[1]) else { panic!("two do not fit") };
         // The free space would suffice for a smaller record.
         assert!(tokio::time::timeout(Duration::ZERO, accumulator.wait_for_capacity(bytes_len)).await.is_err());
-        let Head::Ready(open) = queues[0].head(Instant::now(), true, |opened| opened) else { panic!("a batch is ready") };
+        let Head::Ready(open) = queues[0].head(&accumulator, Instant::now(), |opened| opened) else { panic!("a batch is ready") };
         accumulator.on_batch_completed(open.charged, None);
         accumulator.wait_for_capacity(bytes_len).await;
         push(&queues[1]).expect("fits");

@@ -45,7 +45,7 @@ pub(super) struct Batch {
 
 impl Batch {
     pub(super) fn seal(open: OpenBatch, identity: Option<Identity>, sequence: Sequence) -> Batch {
-        let OpenBatch { mut builder, tags, waiters, opened, charged } = open;
+        let OpenBatch { mut builder, tags, waiters, opened, charged, .. } = open;
         let (uncompressed_len, records_count) = (builder.bytes_len(), builder.records_count());
         if identity.is_some_and(|identity| identity.transactional) {
             builder.set_attributes(Attributes::default().transactional());
@@ -90,8 +90,14 @@ impl Batch {
         accumulator.on_batch_split();
         let compression = BatchView::first(&self.bytes).and_then(|batch| batch.header().attributes.compression());
         let options = BatchOptions { bytes_max: i32::MAX as usize, ..accumulator.options(compression.expect("a sealed batch is valid")) };
-        let empty =
-            || OpenBatch { builder: BatchBuilder::new(options), tags: Vec::new(), waiters: Vec::new(), opened: self.opened, charged: 0 };
+        let empty = || OpenBatch {
+            builder: BatchBuilder::new(options),
+            tags: Vec::new(),
+            waiters: Vec::new(),
+            opened: self.opened,
+            charged: 0,
+            job: None,
+        };
         let mut opens = [empty(), empty()];
         let mut waiters = self.waiters.into_iter().peekable();
         let tags: Vec<u64> = each_tag(&self.tags).collect();

@@ -7,6 +7,7 @@
 
 mod accumulator;
 mod batch;
+mod compressor;
 mod partitioner;
 mod responses;
 mod send_state;

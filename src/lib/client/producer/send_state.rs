@@ -280,7 +280,7 @@ mod tests {
                 let record = NewRecord { value: Some(b"v"), ..NewRecord::default() };
                 accumulator.push(&queue, &record, &mut WriterState::default(), nth as u64, None).expect("fits");
             }
-            let Head::Ready(open) = queue.head(Instant::now(), true, |opened| opened) else { panic!("a batch is ready") };
+            let Head::Ready(open) = queue.head(&accumulator, Instant::now(), |opened| opened) else { panic!("a batch is ready") };
             let sequence = send_state.take_sequence(open.builder.records_count());
             let batch = Batch::seal(open, Some(IDENTITY), sequence);
             send_state.on_sent(&batch, BrokerId::new(1).expect("valid"), Instant::now());

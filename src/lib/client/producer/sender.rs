@@ -433,14 +433,15 @@ impl Sender {
         let last_sent = send_state.last_sent;
         let send_requested = self.send_requested;
         let due_at = |opened: Instant| match (linger, last_sent) {
+            _ if forced => now,
             _ if send_requested.is_some_and(|at| opened <= at) => opened,
             (Some(linger), _) => opened + linger,
             (None, Some(last)) => opened.max(last + by_default),
             (None, None) => opened,
         };
-        match send_state.queue.head(now, forced, due_at) {
+        match send_state.queue.head(&self.accumulator, now, due_at) {
             Head::Empty if !send_state.is_in_flight() => Next::Nothing,
-            Head::Empty => Next::Later,
+            Head::Empty | Head::Compressing => Next::Later,
             // Each scan visits all partitions, so batches that are due at about the same time are sent together.
             Head::Lingers(at) => Next::At(at.max(now + self.scan_interval())),
             Head::Ready(open) => {
@@ -780,7 +781,7 @@ enum Next {
     Send(Batch),
     /// A batch may be ready at this time.
     At(Instant),
-    /// A batch may be ready after a response.
+    /// A batch may be ready after a response, or once it is compressed.
     Later,
     /// The partition has no batches.
     Nothing,

@@ -56,6 +56,8 @@ pub struct BatchBuilder {
     delete_horizon: Option<i64>,
     attributes: Attributes,
     producer: ProducerStamp,
+    /// The size before compression, once `bytes` has the compressed records.
+    uncompressed_len: Option<usize>,
 }
 
 impl BatchBuilder {
@@ -78,6 +80,7 @@ impl BatchBuilder {
             delete_horizon: None,
             attributes: Attributes::default().with_compression(options.compression),
             producer: ProducerStamp::NONE,
+            uncompressed_len: None,
         }
     }
 
@@ -118,7 +121,32 @@ impl BatchBuilder {
     /// Returns the size of the batch before compression, including the header.
     #[inline]
     pub fn bytes_len(&self) -> usize {
-        self.bytes.len()
+        self.uncompressed_len.unwrap_or(self.bytes.len())
+    }
+
+    /// Returns whether [`Self::finish`] has to compress the records.
+    pub(crate) fn needs_compression(&self) -> bool {
+        self.options.compression != Compression::None && self.uncompressed_len.is_none()
+    }
+
+    /// Compresses the records, so that [`Self::finish`] is cheap. No record may be appended afterwards.
+    pub(crate) fn compress(&mut self) {
+        self.compress_with(Vec::new());
+    }
+
+    fn compress_with(&mut self, mut compressed: Vec<u8>) {
+        if !self.needs_compression() {
+            return;
+        }
+        self.uncompressed_len = Some(self.bytes.len());
+        compressed.resize(HEADER_LEN, 0);
+        compress(self.options.compression, self.options.level, self.bytes.get(HEADER_LEN..).unwrap_or_default(), &mut compressed);
+        if compressed.len() <= self.bytes.len() {
+            // Keep the original buffer: the producer recycles the returned buffer, and this one's pages are already mapped.
+            self.bytes.clone_from(&compressed);
+        } else {
+            self.bytes = compressed;
+        }
     }
 
     /// Appends a record and returns its offset delta.
@@ -207,21 +235,9 @@ impl BatchBuilder {
         Some(self.finish_into(compressed))
     }
 
-    fn finish_into(mut self, mut compressed: Vec<u8>) -> Vec<u8> {
-        let mut batch = match self.options.compression {
-            Compression::None => std::mem::take(&mut self.bytes),
-            codec @ (Compression::Gzip | Compression::Snappy | Compression::Lz4 | Compression::Zstd) => {
-                compressed.resize(HEADER_LEN, 0);
-                compress(codec, self.options.level, self.bytes.get(HEADER_LEN..).unwrap_or_default(), &mut compressed);
-                if compressed.len() <= self.bytes.len() {
-                    // Keep the original buffer: the producer recycles the returned buffer, and this one's pages are already mapped.
-                    self.bytes.clone_from(&compressed);
-                    self.bytes
-                } else {
-                    compressed
-                }
-            }
-        };
+    fn finish_into(mut self, compressed: Vec<u8>) -> Vec<u8> {
+        self.compress_with(compressed);
+        let mut batch = self.bytes;
         let mut header = BatchHeader {
             base_offset: 0,
             batch_len: i32::try_from(batch.len() - PREFIX_LEN).expect("append keeps batches below 2 GiB, and no codec doubles them"),

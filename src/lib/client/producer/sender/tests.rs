@@ -175,7 +175,7 @@ async fn requests_are_limited_in_size() {
     for _ in 0..5 {
         push(&sender, &tp, 1, &[0; 600 << 10]);
     }
-    while let Head::Ready(open) = sender.partitions[&tp].queue.head(later(), true, |opened| opened) {
+    while let Head::Ready(open) = sender.partitions[&tp].queue.head(&sender.accumulator, later(), |opened| opened) {
         batches.push((tp.clone(), Batch::seal(open, None, Sequence::ZERO)));
     }
     assert_eq!(batches.len(), 6);
