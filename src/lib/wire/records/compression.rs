@@ -6,7 +6,7 @@
 use std::fmt;
 use std::io::{self, Read, Write};
 
-use super::{RecordError, zstandard};
+use super::{RecordError, lz4, zstandard};
 use crate::types::limits;
 
 /// The compression codec of a batch.
@@ -118,7 +118,8 @@ pub fn decompress(compression: Compression, bytes: &[u8], bytes_max: usize) -> R
         Compression::None => Ok(bytes.to_vec()),
         Compression::Gzip => read_all(flate2::bufread::MultiGzDecoder::new(bytes), bytes.len(), bytes_max, malformed),
         Compression::Snappy => decompress_snappy(bytes, bytes_max, malformed),
-        Compression::Lz4 => read_all(lz4_flex::frame::FrameDecoder::new(bytes), bytes.len(), bytes_max, malformed),
+        Compression::Lz4 => lz4::decompress_usual(bytes, bytes_max)
+            .map_or_else(|| read_all(lz4_flex::frame::FrameDecoder::new(bytes), bytes.len(), bytes_max, malformed), Ok),
         Compression::Zstd => zstandard::decompress(bytes, bytes_max),
     }
 }

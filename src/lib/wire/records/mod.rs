@@ -25,6 +25,7 @@ mod compression;
 mod control;
 mod header;
 mod legacy;
+mod lz4;
 mod record;
 mod skim;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::io::Cursor;
 
-use zstd::zstd_safe::{self, CCtx, DCtx, InBuffer, OutBuffer};
+use zstd::zstd_safe::{self, CCtx, DCtx, InBuffer, OutBuffer, ResetDirective};
 
 use super::{Compression, RecordError};
 
@@ -12,7 +12,9 @@ const CONTEXT_BYTES_MAX: usize = 3 << 20;
 /// The size that a frame header declares is preallocated only up to this multiple of the input.
 const TRUSTED_RATIO_MAX: usize = 16;
 /// The assumed compression ratio of a frame that declares no size.
-const TYPICAL_RATIO: usize = 6;
+const TYPICAL_RATIO: usize = 8;
+/// Consumers reject a frame whose window is larger than 2 to this power.
+const WINDOW_LOG_MAX: u8 = 27;
 
 const MALFORMED: RecordError = RecordError::BadCompression { codec: Compression::Zstd };
 
@@ -44,6 +46,15 @@ pub(super) fn decompress(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, Reco
     let mut out = Vec::new();
     // If this estimate does not fit, the actual size still may.
     let _ = out.try_reserve_exact(expected_len.min(bytes_max));
+    // Without a declared size, only this call avoids the copy. It ignores the window, so the result counts only if it fits in there.
+    if let Some(window_len) = window_of_single_frame(bytes) {
+        if context.decompress(&mut out, bytes).is_ok_and(|len| len <= window_len.min(bytes_max)) {
+            DECODER.set(Some(context));
+            return Ok(out);
+        }
+        out.clear();
+        context.reset(ResetDirective::SessionOnly).map_err(|_| MALFORMED)?;
+    }
     let mut input = InBuffer::around(bytes);
     loop {
         let (read, written) = (input.pos(), out.len());
@@ -64,6 +75,13 @@ pub(super) fn decompress(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, Reco
     // Only a context that completed its frame is reused.
     DECODER.set((context.sizeof() <= CONTEXT_BYTES_MAX).then_some(context));
     Ok(out)
+}
+
+/// Returns a lower bound of the window size, if `bytes` is one frame that declares an acceptable window but no size (RFC 8878, 3.1.1.1).
+fn window_of_single_frame(bytes: &[u8]) -> Option<usize> {
+    let [0x28, 0xb5, 0x2f, 0xfd, 0..0x20, window, ..] = bytes else { return None };
+    let window_log = 10 + (window >> 3);
+    (window_log < WINDOW_LOG_MAX && zstd_safe::find_frame_compressed_size(bytes) == Ok(bytes.len())).then(|| 1 << window_log)
 }
 
 #[cfg(test)]
@@ -96,6 +114,19 @@ mod tests {
         for len in 0..=frames.len() {
             let expected = zstd::decode_all(&frames[..len]).map_err(|_| MALFORMED);
             assert!(decompress(&frames[..len], 300_400) == expected, "{len} bytes");
+        }
+    }
+
+    #[test]
+    fn a_frame_without_a_size_is_checked_like_a_stream() {
+        for content in [text(50_000), vec![7; 150_000]] {
+            let mut frame = zstd::encode_all(&content[..], 3).expect("compresses");
+            assert!(window_of_single_frame(&frame).is_some());
+            assert_eq!(decompress(&frame, content.len() - 1), Err(RecordError::TooLarge { bytes_max: content.len() - 1 }));
+            for window_log in [10, 17, 21, 28, 31] {
+                frame[5] = (window_log - 10) << 3;
+                assert!(decompress(&frame, content.len()).ok() == zstd::decode_all(&frame[..]).ok(), "2^{window_log}");
+            }
         }
     }
 
