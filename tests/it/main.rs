@@ -25,6 +25,7 @@ mod cli_old_brokers;
 mod cli_on_call;
 mod cli_optional_apis;
 mod cli_pages;
+mod cli_parallel;
 mod cli_partial_results;
 mod cli_pipelining;
 mod cli_produce;

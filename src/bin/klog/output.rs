@@ -17,8 +17,8 @@ use nix::unistd::{getpgrp, tcgetpgrp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
-pub use self::progress::Unit;
 use self::progress::write_stderr;
+pub use self::progress::{Progress, Unit};
 use crate::error::hints::HintContext;
 use crate::error::{Failure, SilentExit, classify, is_broken_pipe};
 

@@ -167,6 +167,7 @@ pub use connection::ApiRanges;
 pub use consumer::share::{AcknowledgeType, ShareConsumer, ShareDelivery, ShareEvent, ShareRecords};
 pub use consumer::{
     BatchInfo, CONSUMER_PROTOCOL, CommitResults, Consumer, ConsumerRecord, Event, Fetched, FetchedBatch, PartitionOffsets, Position,
+    StoredBatch,
 };
 pub use diagnostics::{AuthFailure, CertificateProblem, ConnectFailure, Diagnostics};
 pub use error::{ClientError, ConfigError, FailedAttempt};

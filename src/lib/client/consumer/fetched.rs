@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::client::{ClientError, Isolation};
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs, limits};
 use crate::wire::records::{
-    BatchHeader, BatchView, Compression, ControlType, DecompressedBatch, Headers, RecordError, TimestampType, split_batches,
+    BatchHeader, BatchView, Compression, ControlType, DecompressedBatch, Headers, Record, RecordError, TimestampType, split_batches,
 };
 
 /// The records fetched from one partition. It keeps the whole response buffer in memory.
@@ -93,6 +93,14 @@ pub struct FetchedBatch<'a> {
     tp: &'a TopicPartition,
 }
 
+/// A record batch as it was fetched, for a caller that decompresses batches on several threads.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct StoredBatch<'a> {
+    fetched: &'a Fetched,
+    batch: BatchView<'a>,
+}
+
 impl Fetched {
     /// Creates a result without records that moves the position, after an offset reset or a truncation.
     pub(super) fn jump(tp: TopicPartition, from: Offset, next: Offset) -> Fetched {
@@ -151,10 +159,16 @@ impl Fetched {
     /// Iterates over the batches, skipping those with no record to deliver. A batch that cannot be decompressed yields
     /// [`ClientError::CorruptRecords`].
     pub fn batches(&self) -> impl Iterator<Item = Result<FetchedBatch<'_>, ClientError>> {
+        self.stored_batches().map(|batch| batch?.decompress())
+    }
+
+    /// Like [`Fetched::batches`], but does not decompress them.
+    #[doc(hidden)]
+    pub fn stored_batches(&self) -> impl Iterator<Item = Result<StoredBatch<'_>, ClientError>> {
         let mut filter = AbortFilter::new(self.isolation, &self.aborted);
         split_batches(&self.records).filter_map(move |batch| match batch {
             Err(error) => Some(Err(self.corrupt(self.from, error))),
-            Ok(batch) => self.decompress(batch, &mut filter).transpose(),
+            Ok(batch) => self.visible(batch, &mut filter).transpose(),
         })
     }
 
@@ -172,17 +186,11 @@ impl Fetched {
         Ok(ControlFlow::Continue(()))
     }
 
-    fn decompress<'a>(&'a self, batch: BatchView<'a>, filter: &mut AbortFilter) -> Result<Option<FetchedBatch<'a>>, ClientError> {
-        let header = batch.header();
-        let at = Offset::new(header.base_offset).unwrap_or(self.from);
-        let is_aborted = filter.is_aborted(&batch).map_err(|error| self.corrupt(at, error))?;
+    fn visible<'a>(&'a self, batch: BatchView<'a>, filter: &mut AbortFilter) -> Result<Option<StoredBatch<'a>>, ClientError> {
+        let (header, stored) = (batch.header(), StoredBatch { fetched: self, batch });
+        let is_aborted = filter.is_aborted(&batch).map_err(|error| stored.corrupt(error))?;
         let is_hidden = is_aborted || header.attributes.is_control() && !self.includes_control;
-        if is_hidden || header.last_offset() < self.from.get() {
-            return Ok(None);
-        }
-        let unpacked = batch.unpack(limits::UNCOMPRESSED_BYTES_MAX).map_err(|error| self.corrupt(at, error))?;
-        let compression = header.attributes.compression().map_err(|error| self.corrupt(at, error))?;
-        Ok(Some(FetchedBatch { info: info(header, compression), unpacked, from: self.from, tp: &self.tp }))
+        Ok((!is_hidden && header.last_offset() >= self.from.get()).then_some(stored))
     }
 
     fn corrupt(&self, at: Offset, error: RecordError) -> ClientError {
@@ -190,25 +198,64 @@ impl Fetched {
     }
 }
 
+impl<'a> StoredBatch<'a> {
+    /// Returns whether decompressing the batch costs more than passing it to another thread.
+    pub fn is_worth_a_thread(&self) -> bool {
+        self.batch.bytes().len() >= 2 << 10 && self.batch.header().attributes.compression() != Ok(Compression::None)
+    }
+
+    /// Decompresses the records.
+    pub fn decompress(self) -> Result<FetchedBatch<'a>, ClientError> {
+        let header = self.batch.header();
+        let unpacked = self.batch.unpack(limits::UNCOMPRESSED_BYTES_MAX).map_err(|error| self.corrupt(error))?;
+        let compression = header.attributes.compression().map_err(|error| self.corrupt(error))?;
+        Ok(FetchedBatch { info: info(header, compression), unpacked, from: self.fetched.from, tp: &self.fetched.tp })
+    }
+
+    fn corrupt(&self, error: RecordError) -> ClientError {
+        self.fetched.corrupt(Offset::new(self.batch.header().base_offset).unwrap_or(self.fetched.from), error)
+    }
+}
+
 impl FetchedBatch<'_> {
     /// Calls `visit` with each record of the batch in order, until it returns `Break`. Fails if a record is malformed.
     pub fn for_each<B>(&self, visit: &mut impl FnMut(&ConsumerRecord<'_>) -> ControlFlow<B>) -> Result<ControlFlow<B>, ClientError> {
-        let (base, last) = (self.unpacked.header().base_offset, self.unpacked.header().last_offset());
         for record in self.unpacked.records() {
-            let record = record.map_err(|error| corrupt(self.tp, Offset::new(base).unwrap_or(self.from), error))?;
-            // A corrupt offset beyond the batch would make a bounded read stop early, so it is clamped.
-            let offset = Offset::new(self.unpacked.offset_of(&record).min(last)).unwrap_or(self.from);
-            if offset < self.from {
-                continue;
-            }
-            let timestamp = Some(self.unpacked.timestamp_of(&record)).filter(|ms| *ms != -1).map(WallMs);
-            let consumed =
-                ConsumerRecord { offset, timestamp, key: record.key, value: record.value, headers: record.headers, batch: &self.info };
-            if let ControlFlow::Break(value) = visit(&consumed) {
+            if let Some(record) = self.delivered(record.map_err(|error| self.corrupt(error))?)
+                && let ControlFlow::Break(value) = visit(&record)
+            {
                 return Ok(ControlFlow::Break(value));
             }
         }
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// Iterates over the records. A malformed one ends the iteration with an error.
+    #[doc(hidden)]
+    pub fn records(&self) -> impl Iterator<Item = Result<ConsumerRecord<'_>, ClientError>> {
+        self.unpacked
+            .records()
+            .filter_map(|record| record.map(|record| self.delivered(record)).map_err(|error| self.corrupt(error)).transpose())
+    }
+
+    /// Returns the size of the decompressed records in bytes.
+    #[doc(hidden)]
+    pub fn bytes_len(&self) -> usize {
+        self.unpacked.bytes().len()
+    }
+
+    /// Returns `None` for a record before the consumer's position.
+    #[inline(always)]
+    fn delivered<'r>(&'r self, record: Record<'r>) -> Option<ConsumerRecord<'r>> {
+        // A corrupt offset beyond the batch would make a bounded read stop early, so it is clamped.
+        let offset = Offset::new(self.unpacked.offset_of(&record).min(self.unpacked.header().last_offset())).unwrap_or(self.from);
+        let timestamp = Some(self.unpacked.timestamp_of(&record)).filter(|ms| *ms != -1).map(WallMs);
+        let Record { key, value, headers, .. } = record;
+        (offset >= self.from).then_some(ConsumerRecord { offset, timestamp, key, value, headers, batch: &self.info })
+    }
+
+    fn corrupt(&self, error: RecordError) -> ClientError {
+        corrupt(self.tp, Offset::new(self.unpacked.header().base_offset).unwrap_or(self.from), error)
     }
 }
 

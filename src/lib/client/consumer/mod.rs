@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt as _;
 use tokio::task::AbortHandle;
 
-pub use fetched::{BatchInfo, ConsumerRecord, Fetched, FetchedBatch, PartitionOffsets};
+pub use fetched::{BatchInfo, ConsumerRecord, Fetched, FetchedBatch, PartitionOffsets, StoredBatch};
 pub use group::CONSUMER_PROTOCOL;
 
 pub(crate) use crate::wire::consumer_protocol as protocol;

@@ -1,5 +1,6 @@
 //! The input pipeline: [`InputDecoder`] decompresses and transcodes a stream, and [`RecordParser`] frames it and maps each frame to a record.
 
+mod ahead;
 mod canonical;
 mod cells;
 mod decode;
@@ -9,7 +10,8 @@ mod fields;
 mod format;
 mod header;
 mod parser;
-pub(super) mod table;
+pub(super) mod rows;
+mod table;
 
 use std::borrow::Cow;
 
@@ -18,6 +20,7 @@ use memchr::{memchr, memmem};
 use super::record::InputRecord;
 use super::text::excerpt;
 use crate::config::text::BYTE_ORDER_MARK;
+pub use ahead::{Lookahead, ParsedAhead};
 pub use cells::{CellLocale, DateOrder, DecimalMark, TableSchema};
 pub use decode::InputDecoder;
 pub use fields::FieldMapping;
@@ -125,7 +128,7 @@ impl InputError {
 }
 
 /// Distinct messages about input that is accepted but probably a mistake.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Warnings(Vec<String>);
 
 impl Warnings {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::input::table::{RowReader, filled_width};
+use super::input::rows::{RowReader, filled_width};
 use crate::toolkit::ToolError;
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 

@@ -117,6 +117,11 @@ impl OutputFormat {
         self.pieces.iter().any(|piece| matches!(piece, Piece::Date(_) | Piece::Number(NumberField::Timestamp, _)))
     }
 
+    /// Returns whether the format includes the record's position in the output.
+    pub fn shows_index(&self) -> bool {
+        self.pieces.iter().any(|piece| matches!(piece, Piece::Number(NumberField::Index, _)))
+    }
+
     /// Fails if a size overflows its binary field, which would corrupt the framing of the output.
     pub fn check_sizes(&self, view: &RecordView<'_>) -> Result<(), ToolError> {
         let Some((size, max)) = too_large(&self.pieces, view) else { return Ok(()) };

@@ -55,6 +55,11 @@ impl DecodingOptions {
         Ok(Some(DecodingOptions { embeds_value: args.value != Some(ValueType::Text), ..options }))
     }
 
+    /// Returns whether decoding was not requested.
+    pub fn is_implicit(&self) -> bool {
+        self.is_implicit
+    }
+
     /// Parses the values of `-s`. Keys are decoded only if something reads them. `is_structured` is set if records become JSON or CSV.
     pub fn parse(
         arguments: &[String],

@@ -8,6 +8,7 @@ use klog::client::Fetched;
 use klog::types::{Offset, TopicPartition};
 
 use super::merge::{Item, Merge, OwnedRecord, WaitPolicy};
+use super::parallel::Printing;
 use super::plan::Plan;
 use super::stdout::{FlushProgress, FlushUntil};
 use super::{Interrupted, POLL_TIMEOUT, Reader};
@@ -27,16 +28,7 @@ impl Reader<'_> {
         let tp = fetched.tp();
         let end = plan.end(tp);
         let index = self.stdout.index(tp);
-        let flow = fetched.for_each(|record| {
-            if end.is_some_and(|end| record.offset >= end) {
-                return ControlFlow::Break(Ok(StopReason::RangeEnd));
-            }
-            if !self.printer.print(self.stdout.buffer(), fetched, record) {
-                return ControlFlow::Continue(());
-            }
-            self.finish_record(tp, index, record.offset.next(), count).transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
-        })?;
-        match flow.break_value().transpose()? {
+        match self.print_batches(Printing { fetched, index, end, count }).break_value().transpose()? {
             Some(StopReason::CountReached) => return Ok(true),
             Some(StopReason::Revoked) => return Ok(false),
             Some(StopReason::RangeEnd) | None => (),

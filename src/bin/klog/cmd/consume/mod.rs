@@ -13,6 +13,7 @@ mod key_offsets;
 mod last_per_key;
 mod merge;
 mod options;
+mod parallel;
 mod plan;
 mod printer;
 mod share;
@@ -97,6 +98,7 @@ fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     // Nothing was consumed before this point, so a signal could terminate the process at once.
     let mut reader = Reader {
         printer: Printer::new(&options, out.headers),
+        formatters: Vec::new(),
         merge: options.merges_by_time.then(Merge::default),
         stdout: TrackedStdout::open(options.group.is_some())?,
         shutdown: Shutdown::install(out)?,
@@ -206,6 +208,8 @@ enum Outcome {
 /// The state of a run without `--share`.
 struct Reader<'a> {
     printer: Printer<'a>,
+    /// A printer for each thread that formats records. They are kept for the schemas that they have fetched.
+    formatters: Vec<Printer<'a>>,
     stdout: TrackedStdout,
     shutdown: Shutdown,
     consumer: Consumer,

@@ -13,7 +13,7 @@ use klog::toolkit::format::terminal::Rendering;
 use klog::toolkit::time_range::TimeFilter;
 use klog::types::TopicPartition;
 
-use super::decoding::RecordDecoder;
+use super::decoding::{DecodingOptions, RecordDecoder};
 use super::options::{Layout, Options};
 use crate::error::Failure;
 
@@ -59,13 +59,30 @@ impl<'a> Printer<'a> {
         }
     }
 
+    /// Returns whether formatting is expensive, and does not depend on earlier records.
+    pub fn can_format_in_parallel(&self) -> bool {
+        let is_expensive = self.options.jq.is_some() || self.decoder.is_some();
+        let is_independent = match &self.options.layout {
+            Layout::Plain { .. } | Layout::Json => true,
+            Layout::Format(format) => !format.shows_index(),
+            Layout::Csv => false,
+        };
+        let may_warn = self.options.decoding.as_ref().is_some_and(DecodingOptions::is_implicit);
+        (is_expensive || matches!(self.options.layout, Layout::Json)) && is_independent && !may_warn
+    }
+
+    /// Returns a printer for [`Printer::print_view`], if [`Printer::can_format_in_parallel`].
+    pub fn for_another_thread(&self) -> Printer<'a> {
+        Printer::new(self.options, false)
+    }
+
     /// Notes that a partition resumes from the group's committed offset.
     pub fn resume(&mut self, tp: &TopicPartition) {
         self.resumed.insert(tp.clone());
     }
 
     #[inline]
-    fn is_in_range(&self, fetched: &Fetched, record: &ConsumerRecord<'_>) -> bool {
+    pub fn is_in_range(&self, fetched: &Fetched, record: &ConsumerRecord<'_>) -> bool {
         let ms = record.timestamp.map_or(-1, |time| time.0);
         record.offset.get().unsigned_abs() >= self.first_offset
             && (self.times.contains(ms) || (!self.times.has_ended(ms) && self.resumed.contains(fetched.tp())))

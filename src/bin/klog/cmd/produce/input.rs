@@ -1,9 +1,10 @@
 //! Parses the input files into records and passes them to the [`Sink`].
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 
 use anyhow::Context as _;
-use klog::toolkit::format::input::{Framing, InputError, ParseStep, RecordParser};
+use klog::toolkit::format::input::{Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser};
 
 use super::failed_file::InputProgress;
 use super::options::{Input, Options};
@@ -13,10 +14,15 @@ use super::source::{FillResult, Source, TERMINAL_LINE_BYTES_MAX};
 use super::tracker::DeliveryTracker;
 use crate::error::{self, Failure};
 use crate::output::report::format_size;
-use crate::output::{self, Output, Unit};
+use crate::output::{self, Output, Progress, Unit};
+use crate::process::parallel::{in_order, threads_count};
 use crate::process::signals::ShutdownFd;
 
 const AVRO_AS_JSON: &str = "the records of the Avro container file are stored as JSON; to store them as Avro, add --value-schema";
+/// The number of input bytes that one thread parses at a time.
+const PIECE_BYTES: usize = 32 << 10;
+/// Only this much of the buffer is parsed on several threads. A larger buffer holds a long record, which cannot be split.
+const PARALLEL_BYTES_MAX: usize = 1 << 20;
 
 /// How much input was read, and how reading ended.
 #[derive(Debug, Default)]
@@ -93,7 +99,7 @@ fn handle_read_error(error: anyhow::Error, options: &Options, tracker: &Delivery
     Ok(())
 }
 
-/// Reads one source until its end or a signal. An invalid record is reported and skipped if its end is known.
+/// Reads one source until its end or a signal.
 ///
 /// Returns `Ok(Some(error))` if the rest of this source is unreadable, and `Err` if no more records can be produced at all.
 fn read_source(
@@ -109,89 +115,45 @@ fn read_source(
         progress.clear();
     }
     let bytes_max = input_bytes_max(sink.record_bytes_max());
-    let mut read = 0;
-    let mut parser = RecordParser::new(framing).with_schema(sink.table_schema());
-    let mut run = LineRun::starting_at(stats.records + 1);
+    let run = LineRun::starting_at(stats.records + 1);
     if framing.is_text() {
         tracker.start_run(run);
     }
+    if framing.can_parse_ahead() && !sink.has_rate() {
+        source.read_whole_chunks();
+    }
+    let parser = RecordParser::new(framing).with_schema(sink.table_schema());
+    let mut feeder = Feeder { framing, parser, sink, tracker, stats, progress, run, read: 0, parsed_len: 0 };
     loop {
+        let Feeder { parser, sink, stats, read, .. } = &mut feeder;
         sink.wait_for_reader(source.shutdown());
         let mut filled = match source.fill(bytes_max, sink.check_after_ms(), || sink.nudge()) {
             Ok(filled) => filled,
             Err(error) => return Ok(Some(anyhow::Error::from(error).context("cannot read the input"))),
         };
         sink.check()?;
-        if read == 0 && source.is_avro() {
+        if *read == 0 && source.is_avro() {
             if let Err(reason) = parser.expect_avro_records() {
                 return Ok(Some(Failure::failed("bad_input", reason).into()));
             }
             stats.warn_once(sink.value_schema().is_none().then_some(AVRO_AS_JSON), out);
         }
-        let at_end = filled == FillResult::End;
-        let mut parsed_len = 0;
-        let bytes = source.bytes();
-        stats.warn_once(framing.encoding_warning(bytes).filter(|_| read == 0), out);
-        loop {
-            let rest = &bytes[parsed_len..];
-            let line = parser.line(rest);
-            let mut next_number = || {
-                stats.records += 1;
-                if let Some(next) = line.and_then(|line| run.break_at(stats.records, line)) {
-                    run = next;
-                    tracker.start_run(run);
-                }
-                stats.records
-            };
-            match parser.step(rest, at_end) {
-                Ok(ParseStep::Record(_, consumed)) if source.is_truncated_within(read + parsed_len as u64, consumed) => {
-                    let reason = format!("the terminal truncates lines at {} bytes; use a pipe or -l FILE", TERMINAL_LINE_BYTES_MAX);
-                    tracker.reject_input(next_number(), &rest[..consumed], &reason);
-                    parsed_len += consumed;
-                }
-                Ok(ParseStep::Record(parsed, consumed)) => {
-                    parsed_len += consumed;
-                    sink.push(&parsed, &rest[..consumed], next_number(), source.shutdown())?;
-                }
-                Ok(ParseStep::Skip(consumed)) => {
-                    next_number();
-                    parsed_len += consumed;
-                }
-                Ok(ParseStep::Padding(consumed)) => parsed_len += consumed,
-                Ok(ParseStep::More) => break,
-                Err(InputError { reason, consumed: Some(consumed) }) => {
-                    // A CSV row includes the line breaks before it.
-                    let start = rest[..consumed].iter().take_while(|byte| framing.is_text() && b"\r\n".contains(byte)).count();
-                    tracker.reject_input(next_number(), &rest[start..consumed], &reason);
-                    parsed_len += consumed;
-                }
-                Err(InputError { reason, consumed: None }) => {
-                    let number = next_number();
-                    let line = line.map(|line| format!("line {line}, ")).unwrap_or_default();
-                    stats.bytes += parsed_len as u64;
-                    stats.warn_once(parser.warnings(), out);
-                    return Ok(Some(Failure::failed("bad_input", format!("{line}record {number}: {reason}; stopped reading")).into()));
-                }
-            }
-            if sink.is_paced() {
-                sink.check()?;
-                progress.set(source.position(read + parsed_len as u64));
-                if sink.pace(source.shutdown())? {
-                    stats.is_incomplete |= parsed_len < bytes.len();
-                    filled = if at_end { filled } else { FillResult::Interrupted };
-                    break;
-                }
-            }
-            // This record was the whole input. Another step would yield an empty record.
-            if matches!(framing, Framing::Whole) {
-                break;
+        stats.warn_once(framing.encoding_warning(source.bytes()).filter(|_| *read == 0), out);
+        let stop = feeder.feed_buffer(source, filled == FillResult::End)?;
+        let Feeder { parser, sink, stats, progress, read, parsed_len, .. } = &mut feeder;
+        *read += *parsed_len as u64;
+        stats.bytes += *parsed_len as u64;
+        source.consume(std::mem::take(parsed_len));
+        progress.set(source.position(*read));
+        stats.warn_once(parser.warnings(), out);
+        match stop {
+            Stop::NeedsInput => (),
+            Stop::Unreadable(failure) => return Ok(Some(failure.into())),
+            Stop::Signal => {
+                stats.is_incomplete |= !source.bytes().is_empty();
+                filled = if filled == FillResult::End { filled } else { FillResult::Interrupted };
             }
         }
-        read += parsed_len as u64;
-        stats.bytes += parsed_len as u64;
-        source.consume(parsed_len);
-        progress.set(source.position(read));
-        stats.warn_once(parser.warnings(), out);
         match filled {
             FillResult::More if source.bytes().len() >= bytes_max => {
                 stats.records += 1;
@@ -213,8 +175,107 @@ fn read_source(
             }
         }
     }
-    progress.clear();
+    feeder.progress.clear();
     Ok(None)
+}
+
+/// Parses the buffered input of one source and passes its records to the sink.
+struct Feeder<'a, 's> {
+    framing: &'a Framing,
+    parser: RecordParser<'a>,
+    sink: &'a mut Sink<'s>,
+    tracker: &'a DeliveryTracker,
+    stats: &'a mut InputStats,
+    progress: Progress,
+    run: LineRun,
+    /// The bytes that were consumed before the buffer.
+    read: u64,
+    /// The bytes of the buffer that are parsed.
+    parsed_len: usize,
+}
+
+/// Why no more records of the buffer are parsed.
+enum Stop {
+    NeedsInput,
+    Signal,
+    Unreadable(Failure),
+}
+
+impl Feeder<'_, '_> {
+    fn feed_buffer(&mut self, source: &Source<'_>, at_end: bool) -> anyhow::Result<Stop> {
+        let bytes = &source.bytes()[..source.bytes().len().min(PARALLEL_BYTES_MAX)];
+        let threads_count = threads_count().min(bytes.len() / PIECE_BYTES);
+        let mut lookaheads: Vec<_> = (0..threads_count).filter_map(|_| self.parser.lookahead()).collect();
+        if lookaheads.len() > 1 {
+            let pieces = (0..bytes.len()).step_by(PIECE_BYTES).map(|start| start..bytes.len().min(start + PIECE_BYTES)).collect();
+            let parse = |lookahead: &mut Lookahead<'_>, piece: std::ops::Range<usize>| (piece.end, lookahead.parse(bytes, piece));
+            let flow = in_order(&mut lookaheads, pieces, &parse, &mut |(end, ahead)| {
+                self.feed(source, end, at_end, ahead).transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
+            });
+            if let ControlFlow::Break(stop) = flow {
+                return stop;
+            }
+        }
+        Ok(self.feed(source, usize::MAX, at_end, ParsedAhead::default())?.unwrap_or(Stop::NeedsInput))
+    }
+
+    /// Handles the records that start before `end`. An invalid record is reported and skipped if its end is known.
+    fn feed(&mut self, source: &Source<'_>, end: usize, at_end: bool, mut ahead: ParsedAhead) -> anyhow::Result<Option<Stop>> {
+        let Feeder { framing, parser, sink, tracker, stats, progress, run, read, parsed_len } = self;
+        let bytes = source.bytes();
+        while *parsed_len < end {
+            let rest = &bytes[*parsed_len..];
+            let line = parser.line(rest);
+            let mut next_number = || {
+                stats.records += 1;
+                if let Some(next) = line.and_then(|line| run.break_at(stats.records, line)) {
+                    *run = next;
+                    tracker.start_run(next);
+                }
+                stats.records
+            };
+            match parser.step_at(bytes, *parsed_len, at_end, &mut ahead) {
+                Ok(ParseStep::Record(_, consumed)) if source.is_truncated_within(*read + *parsed_len as u64, consumed) => {
+                    let reason = format!("the terminal truncates lines at {} bytes; use a pipe or -l FILE", TERMINAL_LINE_BYTES_MAX);
+                    tracker.reject_input(next_number(), &rest[..consumed], &reason);
+                    *parsed_len += consumed;
+                }
+                Ok(ParseStep::Record(parsed, consumed)) => {
+                    *parsed_len += consumed;
+                    sink.push(&parsed, &rest[..consumed], next_number(), source.shutdown())?;
+                }
+                Ok(ParseStep::Skip(consumed)) => {
+                    next_number();
+                    *parsed_len += consumed;
+                }
+                Ok(ParseStep::Padding(consumed)) => *parsed_len += consumed,
+                Ok(ParseStep::More) => return Ok(Some(Stop::NeedsInput)),
+                Err(InputError { reason, consumed: Some(consumed) }) => {
+                    // A CSV row includes the line breaks before it.
+                    let start = rest[..consumed].iter().take_while(|byte| framing.is_text() && b"\r\n".contains(byte)).count();
+                    tracker.reject_input(next_number(), &rest[start..consumed], &reason);
+                    *parsed_len += consumed;
+                }
+                Err(InputError { reason, consumed: None }) => {
+                    let line = line.map(|line| format!("line {line}, ")).unwrap_or_default();
+                    let message = format!("{line}record {}: {reason}; stopped reading", next_number());
+                    return Ok(Some(Stop::Unreadable(Failure::failed("bad_input", message))));
+                }
+            }
+            if sink.is_paced() {
+                sink.check()?;
+                progress.set(source.position(*read + *parsed_len as u64));
+                if sink.pace(source.shutdown())? {
+                    return Ok(Some(Stop::Signal));
+                }
+            }
+            // This record was the whole input. Another step would yield an empty record.
+            if matches!(framing, Framing::Whole) {
+                return Ok(Some(Stop::NeedsInput));
+            }
+        }
+        Ok(None)
+    }
 }
 
 /// Returns how far to search for the end of a record. JSON escaping can take six bytes per byte, and a record that is only slightly too

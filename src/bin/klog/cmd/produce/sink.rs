@@ -385,6 +385,11 @@ impl<'a> Sink<'a> {
         self.stdout.is_some()
     }
 
+    /// Returns whether `--rate` is set.
+    pub fn has_rate(&self) -> bool {
+        self.rate_limiter.is_some()
+    }
+
     /// Returns whether to check for a signal before the next record. With `--rate` or after a commit, one buffer of input can take long to
     /// send.
     pub fn is_paced(&self) -> bool {

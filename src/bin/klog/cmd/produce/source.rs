@@ -44,6 +44,10 @@ pub struct Source<'a> {
     /// `buffer[from..to]` has been read but not consumed.
     from: usize,
     to: usize,
+    /// See [`Source::read_whole_chunks`].
+    reads_whole_chunks: bool,
+    /// An error that followed some input, and is returned after that input is parsed.
+    error: Option<io::Error>,
 }
 
 /// The result of [`Source::fill`].
@@ -109,7 +113,14 @@ impl<'a> Source<'a> {
             buffer: vec![0; CHUNK_BYTES],
             from: 0,
             to: 0,
+            reads_whole_chunks: false,
+            error: None,
         }
+    }
+
+    /// Makes [`Source::fill`] read all input that is ready, up to a chunk, so that there is work for several threads.
+    pub fn read_whole_chunks(&mut self) {
+        self.reads_whole_chunks = !self.is_terminal;
     }
 
     pub fn is_terminal(&self) -> bool {
@@ -170,9 +181,22 @@ impl<'a> Source<'a> {
     ///
     /// Calls `on_wait` before it blocks, and returns without new bytes after `wait_ms`.
     pub fn fill(&mut self, bytes_max: usize, wait_ms: Option<u64>, on_wait: impl FnOnce()) -> io::Result<FillResult> {
+        if let Some(error) = self.error.take() {
+            return Err(error);
+        }
         self.reserve(bytes_max);
         let is_long = self.to >= CHUNK_BYTES;
         let mut filled = self.fill_once(wait_ms, on_wait)?;
+        while self.reads_whole_chunks && filled == FillResult::More && self.to < CHUNK_BYTES {
+            match self.read() {
+                Ok(Some(next)) => filled = next,
+                Ok(None) => break,
+                Err(error) => {
+                    self.error = Some(error);
+                    break;
+                }
+            }
+        }
         // The parser rescans an incomplete record from its start, and a pipe yields 64 KiB per read. Parsing a long record after every read
         // would take quadratic time.
         let Some(started) = is_long.then(Instant::now) else { return Ok(filled) };

@@ -60,6 +60,7 @@ pub struct TableSchema {
 }
 
 /// Converts the cells of one file.
+#[derive(Clone)]
 pub(super) struct CellConverter {
     decimal_mark: Convention,
     date_order: Convention,
@@ -112,6 +113,7 @@ impl CellConverter {
 type Readings = [Option<String>; 2];
 
 /// Tracks which of two conventions a file follows. Each is an index into [`Readings`].
+#[derive(Clone)]
 struct Convention {
     /// The flag that selects each convention.
     flags: [&'static str; 2],

@@ -8,7 +8,7 @@ use crate::toolkit::format::record::InputRecord;
 use crate::toolkit::format::time::parse_record_time;
 
 /// Which fields to copy into the record. Each is a path such as `customer.id`, or a column name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct FieldMapping {
     /// The field that holds the key.
     pub key: Option<String>,

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use csv::ByteRecord;
 
-use super::table::{RowReader, filled_width, padding_len, without_mark};
+use super::rows::{RowReader, filled_width, padding_len};
+use super::table::without_mark;
 use super::{FieldMapping, NOT_UTF8, UNMARKED_UTF16, Warnings, excerpt};
 use crate::schema::{CellType, Column};
 use crate::types::OrderBy as _;
@@ -14,6 +15,7 @@ use crate::types::OrderBy as _;
 const SAMPLE_ROWS: usize = 20;
 
 /// The header row.
+#[derive(Clone)]
 pub(super) struct Header {
     pub delimiter: u8,
     /// The distinct, non-empty column names.

@@ -8,7 +8,8 @@ use super::canonical::{self, CanonicalLine};
 use super::cells::TableSchema;
 use super::documents::{DocumentSplitter, Frame};
 use super::header::Header;
-use super::table::{TableParser, padding_len};
+use super::rows::padding_len;
+use super::table::TableParser;
 use super::{Delimiter, FieldMapping, Framing, InputError, ParseStep, UNMARKED_UTF16, Warnings, envelope, piece, split_key};
 use crate::toolkit::format::json;
 use crate::toolkit::format::record::InputRecord;
@@ -21,18 +22,19 @@ const CR_DETECTION_BYTES: usize = 64 << 10;
 const LIKELY_SECONDS: std::ops::Range<i64> = 1_000_000_000..10_000_000_000;
 
 /// The parsing state of one file or stream.
+#[derive(Clone)]
 pub struct RecordParser<'f> {
     framing: &'f Framing,
     /// `None` until the first line is complete.
     line_ending: Option<LineEnding>,
     /// The line on which the unconsumed input starts. Counted only for JSON and CSV.
-    line: u64,
-    warnings: Warnings,
-    documents: DocumentSplitter,
+    pub(super) line: u64,
+    pub(super) warnings: Warnings,
+    pub(super) documents: DocumentSplitter,
     compacted: Vec<u8>,
     unescaped: Vec<u8>,
     /// `None` until the header is found.
-    table: Option<TableParser>,
+    pub(super) table: Option<TableParser>,
     schema: TableSchema,
 }
 

@@ -1,12 +1,11 @@
 //! Converts CSV and TSV rows to JSON objects. Every cell becomes a string, in the standard spelling if a schema gives it a type.
 
-use std::io::{self, Cursor, Read};
-
 use csv::ByteRecord;
 use memchr::{memchr, memchr_iter, memchr2};
 
 use super::cells::{CellConverter, CellLocale};
 use super::header::Header;
+use super::rows::{RowReader, filled_width, padding_len, read_row};
 use super::{FieldMapping, InputError, ParseStep, Warnings};
 use crate::config::text::BYTE_ORDER_MARK;
 use crate::schema::CellType;
@@ -16,6 +15,7 @@ use crate::toolkit::format::jsonl::{write_escaped, write_string};
 const PREVIEW_ROWS: usize = 1000;
 
 /// Parses the rows below a header.
+#[derive(Clone)]
 pub(super) struct TableParser {
     header: Header,
     fields: FieldMapping,
@@ -24,7 +24,6 @@ pub(super) struct TableParser {
     /// The type of each column.
     types: Vec<CellType>,
     converter: CellConverter,
-    reader: Option<RowReader>,
     row: ByteRecord,
     json: Vec<u8>,
 }
@@ -39,12 +38,17 @@ impl TableParser {
         };
         let prefixes = header.names.iter().enumerate().map(prefix).collect();
         let converter = CellConverter::new(locale, header.delimiter);
-        TableParser { header, fields, prefixes, types, converter, reader: None, row: ByteRecord::new(), json: Vec::new() }
+        TableParser { header, fields, prefixes, types, converter, row: ByteRecord::new(), json: Vec::new() }
+    }
+
+    /// Returns whether any column has a type. The spelling of one row can then decide how later ones are read.
+    pub fn converts_cells(&self) -> bool {
+        self.types.iter().any(|cell_type| *cell_type != CellType::Other)
     }
 
     /// Learns the file's conventions from the rows that have been read so far.
     pub fn preview(&mut self, rows: &[u8], at_end: bool) {
-        if self.types.iter().all(|cell_type| *cell_type == CellType::Other) {
+        if !self.converts_cells() {
             return;
         }
         let mut reader = RowReader::new(rows, at_end, self.header.delimiter);
@@ -59,9 +63,7 @@ impl TableParser {
     }
 
     pub fn step<'a>(&'a mut self, input: &[u8], at_end: bool, warnings: &mut Warnings) -> Result<ParseStep<'a>, InputError> {
-        let reader = self.reader.get_or_insert_with(|| RowReader::new(input, at_end, self.header.delimiter));
-        let Some(consumed) = reader.read(&mut self.row) else {
-            self.reader = None;
+        let Some(consumed) = read_row(input, at_end, self.header.delimiter, &mut self.row) else {
             return match padding_len(input) {
                 0 if at_end && !input.is_empty() => {
                     Err(InputError { reason: "a quote is not closed before the end of the input".to_owned(), consumed: Some(input.len()) })
@@ -116,52 +118,6 @@ impl TableParser {
     }
 }
 
-/// Reads the complete rows of a copy of the buffered input.
-pub struct RowReader {
-    reader: csv::Reader<Chunk>,
-    bytes_len: usize,
-}
-
-struct Chunk {
-    bytes: Cursor<Vec<u8>>,
-    is_exhausted: bool,
-}
-
-impl Read for Chunk {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.bytes.read(buffer).inspect(|count| self.is_exhausted = *count == 0)
-    }
-}
-
-impl RowReader {
-    pub fn new(input: &[u8], at_end: bool, delimiter: u8) -> RowReader {
-        let chunk = Chunk { bytes: Cursor::new([input, if at_end { b"\n" } else { b"" }].concat()), is_exhausted: false };
-        let reader = csv::ReaderBuilder::new().has_headers(false).flexible(true).delimiter(delimiter).from_reader(chunk);
-        RowReader { reader, bytes_len: input.len() }
-    }
-
-    /// Reads a row and returns the bytes consumed, including preceding line breaks. Returns `None` if no complete row is left.
-    pub fn read(&mut self, row: &mut ByteRecord) -> Option<usize> {
-        let start = self.position();
-        let is_complete = self.reader.read_byte_record(row).ok()? && !self.reader.get_ref().is_exhausted;
-        is_complete.then(|| self.position() - start)
-    }
-
-    pub fn position(&self) -> usize {
-        (self.reader.position().byte() as usize).min(self.bytes_len)
-    }
-}
-
-/// Returns the number of cells up to the last one that is not blank.
-pub fn filled_width(row: &ByteRecord) -> usize {
-    (0..row.len()).rfind(|index| !row[*index].trim_ascii().is_empty()).map_or(0, |index| index + 1)
-}
-
-/// Returns the length of the line breaks before a row.
-pub(super) fn padding_len(input: &[u8]) -> usize {
-    input.iter().take_while(|byte| matches!(byte, b'\r' | b'\n')).count()
-}
-
 /// Removes the byte order mark and the quotes that the first header cell of a concatenated file may have.
 pub(super) fn without_mark(cell: &[u8]) -> &[u8] {
     match cell.strip_prefix(BYTE_ORDER_MARK.as_bytes()) {
@@ -170,7 +126,7 @@ pub(super) fn without_mark(cell: &[u8]) -> &[u8] {
     }
 }
 
-/// Checks that each quoted cell ends at its closing quote. The `csv` crate would silently drop stray quotes, and join the rows between them.
+/// Checks that each quoted cell ends at its closing quote. Otherwise stray quotes would be dropped, and the rows between them joined.
 fn has_valid_quotes(text: &[u8], row: &ByteRecord) -> bool {
     memchr(b'"', text).is_none() || cell_spans(text, row).all(|(is_quoted, end)| !is_quoted || text.get(end - 1) == Some(&b'"'))
 }

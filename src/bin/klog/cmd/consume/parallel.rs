@@ -1,0 +1,169 @@
+//! Decompresses and formats the records of a large fetch on all cores, and prints them in order.
+
+use std::ops::ControlFlow;
+
+use klog::client::{ClientError, ConsumerRecord, Fetched, FetchedBatch, StoredBatch};
+use klog::toolkit::format::record::{HeaderView, RecordView};
+use klog::types::Offset;
+
+use super::Reader;
+use super::emit::StopReason;
+use super::printer::Printer;
+use crate::error::Failure;
+use crate::process::parallel::{in_order, threads_count};
+
+/// A smaller fetch is not worth starting threads for.
+const FETCH_BYTES_MIN: usize = 64 << 10;
+/// Decompressed batches are collected until they have this many bytes, and are then formatted together.
+const GROUP_BYTES: usize = 2 << 20;
+/// The maximum number of records that are formatted together.
+const GROUP_RECORDS: usize = 16 << 10;
+/// The number of records that a thread formats at a time.
+const PIECE_RECORDS: usize = 256;
+/// A thread leaves the rest of its piece to the printer once its output is this large.
+const PIECE_BYTES_MAX: usize = 1 << 20;
+
+/// `Break` has the reason to stop printing a fetch.
+pub(super) type Flow = ControlFlow<anyhow::Result<StopReason>>;
+
+/// A fetch and its limits.
+#[derive(Clone, Copy)]
+pub(super) struct Printing<'f> {
+    pub fetched: &'f Fetched,
+    /// The partition's index in stdout.
+    pub index: usize,
+    /// The end of the partition's range.
+    pub end: Option<Offset>,
+    /// The value of `-c`.
+    pub count: Option<u64>,
+}
+
+/// The output for the first records of a piece.
+struct Formatted<'p, 'r> {
+    records: &'p [ConsumerRecord<'r>],
+    text: Vec<u8>,
+    /// The end of each record in `text`, or `None` if a filter dropped it.
+    ends: Vec<Option<usize>>,
+    /// The failure of the record after those of `ends`.
+    error: Option<Failure>,
+}
+
+impl Reader<'_> {
+    /// Prints the records of a fetch.
+    pub(super) fn print_batches(&mut self, printing: Printing<'_>) -> Flow {
+        // With a small `-c`, most of the work would be wasted.
+        let needs_few = printing.count.is_some_and(|count| count.saturating_sub(self.printer.printed) < GROUP_RECORDS as u64);
+        let threads_count = if needs_few || printing.fetched.bytes_len() < FETCH_BYTES_MIN { 1 } else { threads_count() };
+        let formats_in_parallel = threads_count > 1 && self.printer.can_format_in_parallel();
+        let (mut group, mut group_bytes) = (Vec::new(), 0);
+        let mut take = |batch| match batch {
+            Ok(batch) if formats_in_parallel => {
+                group_bytes += FetchedBatch::bytes_len(&batch);
+                group.push(batch);
+                if group_bytes < GROUP_BYTES {
+                    return ControlFlow::Continue(());
+                }
+                group_bytes = 0;
+                self.print_group(printing, &std::mem::take(&mut group))
+            }
+            Ok(batch) => batch.for_each(&mut |record| self.print_record(printing, record)).unwrap_or_else(fail),
+            Err(error) => {
+                self.print_group(printing, &group)?;
+                fail(error)
+            }
+        };
+        let batches = || printing.fetched.stored_batches();
+        if threads_count > 1 && batches().next().is_some_and(|batch| batch.is_ok_and(|batch| batch.is_worth_a_thread())) {
+            let decompress = |(): &mut (), batch: Result<_, _>| batch.and_then(StoredBatch::decompress);
+            in_order(&mut vec![(); threads_count], batches().collect(), &decompress, &mut take)?;
+        } else {
+            printing.fetched.batches().try_for_each(take)?;
+        }
+        self.print_group(printing, &group)
+    }
+
+    #[inline(always)]
+    fn print_record(&mut self, printing: Printing<'_>, record: &ConsumerRecord<'_>) -> Flow {
+        if printing.end.is_some_and(|end| record.offset >= end) {
+            return ControlFlow::Break(Ok(StopReason::RangeEnd));
+        }
+        if !self.printer.print(self.stdout.buffer(), printing.fetched, record) {
+            return ControlFlow::Continue(());
+        }
+        self.after_record(printing, record)
+    }
+
+    #[inline(always)]
+    fn after_record(&mut self, printing: Printing<'_>, record: &ConsumerRecord<'_>) -> Flow {
+        let stop = self.finish_record(printing.fetched.tp(), printing.index, record.offset.next(), printing.count);
+        stop.transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
+    }
+
+    fn print_group(&mut self, printing: Printing<'_>, batches: &[FetchedBatch<'_>]) -> Flow {
+        let (mut records, mut last) = (Vec::new(), ControlFlow::Continue(()));
+        for record in batches.iter().flat_map(FetchedBatch::records) {
+            match record {
+                Ok(record) if printing.end.is_some_and(|end| record.offset >= end) => last = ControlFlow::Break(Ok(StopReason::RangeEnd)),
+                Ok(record) => records.extend(self.printer.is_in_range(printing.fetched, &record).then_some(record)),
+                Err(error) => last = fail(error),
+            }
+            if last.is_break() {
+                break;
+            }
+            if records.len() == GROUP_RECORDS {
+                self.print_records(printing, &records)?;
+                records.clear();
+            }
+        }
+        self.print_records(printing, &records)?;
+        last
+    }
+
+    fn print_records(&mut self, printing: Printing<'_>, records: &[ConsumerRecord<'_>]) -> Flow {
+        if records.is_empty() {
+            return ControlFlow::Continue(());
+        }
+        let mut formatters = std::mem::take(&mut self.formatters);
+        formatters.resize_with(threads_count(), || self.printer.for_another_thread());
+        let format = |printer: &mut Printer<'_>, piece| Formatted::new(printer, printing.fetched, piece);
+        let pieces = records.chunks(PIECE_RECORDS).collect();
+        let flow = in_order(&mut formatters, pieces, &format, &mut |formatted| self.print_formatted(printing, formatted));
+        self.formatters = formatters;
+        flow
+    }
+
+    fn print_formatted(&mut self, printing: Printing<'_>, Formatted { records, text, ends, error }: Formatted<'_, '_>) -> Flow {
+        let mut start = 0;
+        for (record, end) in records.iter().zip(&ends).filter_map(|(record, end)| Some((record, (*end)?))) {
+            self.stdout.buffer().extend_from_slice(&text[start..end]);
+            self.printer.printed += 1;
+            start = end;
+            self.after_record(printing, record)?;
+        }
+        match error {
+            Some(failure) => ControlFlow::Break(Err(failure.into())),
+            None => records[ends.len()..].iter().try_for_each(|record| self.print_record(printing, record)),
+        }
+    }
+}
+
+impl<'p, 'r> Formatted<'p, 'r> {
+    fn new(printer: &mut Printer<'_>, fetched: &Fetched, records: &'p [ConsumerRecord<'r>]) -> Formatted<'p, 'r> {
+        let (mut text, mut ends) = (Vec::new(), Vec::with_capacity(records.len()));
+        for record in records {
+            let is_printed = printer.print_view(&mut text, &RecordView::of(fetched, record, &HeaderView::all(record)));
+            if printer.error.is_some() {
+                break;
+            }
+            ends.push(is_printed.then_some(text.len()));
+            if text.len() >= PIECE_BYTES_MAX {
+                break;
+            }
+        }
+        Formatted { records, text, ends, error: printer.error.take() }
+    }
+}
+
+fn fail(error: ClientError) -> Flow {
+    ControlFlow::Break(Err(error.into()))
+}

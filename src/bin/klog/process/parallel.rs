@@ -1,0 +1,107 @@
+//! Spreads work over the cores, and keeps the order of its results.
+
+use std::collections::VecDeque;
+use std::ops::ControlFlow;
+use std::sync::{LazyLock, Mutex, PoisonError, mpsc};
+use std::thread;
+
+/// One thread takes all results, and cannot keep up with more threads than this.
+const THREADS_MAX: usize = 8;
+/// How many items per thread may be started before their results are taken. This limits the memory if taking is slow.
+const AHEAD_PER_THREAD: usize = 2;
+/// The usual size of the main thread's stack. A deep jq expression must not fail only because another thread runs it.
+const STACK_BYTES: usize = 8 << 20;
+
+/// Returns how many threads are worth using, including the calling one.
+pub fn threads_count() -> usize {
+    static COUNT: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism().map_or(1, |count| count.get().min(THREADS_MAX)));
+    *COUNT
+}
+
+/// Runs `work` on each item, and calls `take` with the results in the order of the items until it returns `Break`.
+///
+/// Each of the `states` belongs to one thread. The first is for the calling thread, which works whenever the next result is not ready.
+/// If the system allows no more threads, it does all the work.
+pub fn in_order<S: Send, I: Send, T: Send, B>(
+    states: &mut [S],
+    items: Vec<I>,
+    work: &(dyn Fn(&mut S, I) -> T + Sync),
+    take: &mut dyn FnMut(T) -> ControlFlow<B>,
+) -> ControlFlow<B> {
+    let ahead_max = states.len() * AHEAD_PER_THREAD;
+    let (own, others) = states.split_first_mut().expect("the calling thread has a state");
+    let (jobs, queue) = mpsc::channel::<(I, mpsc::Sender<T>)>();
+    let queue = Mutex::new(queue);
+    let next_job = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
+    thread::scope(|scope| {
+        // The other threads end when this is dropped, even by a panic.
+        let jobs = jobs;
+        for state in others.iter_mut().take(items.len().saturating_sub(1)) {
+            let _ = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || {
+                while let Ok((item, result)) = next_job() {
+                    let _ = result.send(work(state, item));
+                }
+            });
+        }
+        let mut submitted = items.into_iter().map(move |item| {
+            let (sender, result) = mpsc::channel();
+            let _ = jobs.send((item, sender));
+            result
+        });
+        let mut pending: VecDeque<_> = submitted.by_ref().take(ahead_max).collect();
+        while let Some(next) = pending.pop_front() {
+            let result = loop {
+                if let Ok(result) = next.try_recv() {
+                    break result;
+                }
+                // A thread that holds the lock is about to take the next job.
+                match queue.try_lock().ok().and_then(|queue| queue.try_recv().ok()) {
+                    Some((item, result)) => drop(result.send(work(own, item))),
+                    None => break next.recv().expect("the other threads do not panic"),
+                }
+            };
+            if let ControlFlow::Break(value) = take(result) {
+                drop(submitted);
+                while next_job().is_ok() {}
+                return ControlFlow::Break(value);
+            }
+            pending.extend(submitted.next());
+        }
+        ControlFlow::Continue(())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+
+    #[test]
+    fn results_are_taken_in_order_and_few_items_run_ahead() {
+        for threads_count in [1, 2, 5] {
+            let (started, mut taken) = (AtomicUsize::new(0), Vec::new());
+            let work = |(): &mut (), item: usize| {
+                started.fetch_add(1, Ordering::Relaxed);
+                item
+            };
+            let flow = in_order(&mut vec![(); threads_count], (0..1000).collect(), &work, &mut |item| {
+                assert!(started.load(Ordering::Relaxed) <= item + threads_count * AHEAD_PER_THREAD);
+                taken.push(item);
+                if item == 900 { ControlFlow::Break("stopped") } else { ControlFlow::Continue(()) }
+            });
+            assert_eq!((flow, taken), (ControlFlow::Break("stopped"), (0..=900).collect()));
+        }
+    }
+
+    #[test]
+    fn items_run_at_the_same_time() {
+        let (barrier, mut leaders_count) = (Barrier::new(2), 0);
+        let _ = in_order(&mut [(); 3], vec![(); 2], &|(), ()| barrier.wait().is_leader(), &mut |is_leader| {
+            leaders_count += usize::from(is_leader);
+            ControlFlow::<()>::Continue(())
+        });
+        assert_eq!(leaders_count, 1);
+    }
+}
