@@ -13,6 +13,7 @@ import select
 import shlex
 import shutil
 import signal
+import statistics
 import subprocess
 import tempfile
 import time
@@ -117,9 +118,11 @@ def load(binary: str, label: str, command: list[str], source: Input) -> Result:
 
 def check_targets(binary: str, baseline: str | None, size_mb: float, path: Path) -> Iterator[tuple[str, bool]]:
     keyed = [binary, "produce", "-q", "--key-field", "id", "--input"]
+    speeds = {}
     for layout, label in [("json", "JSON array"), ("csv", "CSV")]:
         quarter, full = (load(binary, label, [*keyed, layout], generate(path, layout, size)) for size in (size_mb / 4, size_mb))
         yield f"{label}: {full.private_mib:.0f} MiB of private memory (target: under {MEMORY_MIB_MAX})", full.private_mib < MEMORY_MIB_MAX
+        speeds[label] = full.mb_per_second
         growth = 4 * quarter.mb_per_second / full.mb_per_second
         yield f"{label}: 4 times the size takes {growth:.1f} times as long (target: under 5)", growth < 5
 
@@ -135,6 +138,9 @@ def check_targets(binary: str, baseline: str | None, size_mb: float, path: Path)
     source = generate(path, "lines", size_mb)
     programs = {"plain lines": binary} | ({"plain lines, baseline": baseline} if baseline else {})
     rounds = [[load(binary, label, [program, "produce", "-q"], source) for label, program in programs.items()] for _ in range(5)]
+    plain = statistics.median(results[0].mb_per_second for results in rounds)
+    for label, speed in speeds.items():
+        yield f"{label}: {speed / plain:.2f} times the median speed of plain lines (target: 0.5)", speed >= plain / 2
     if baseline:
         ratio = max(new.mb_per_second for new, _ in rounds) / max(old.mb_per_second for _, old in rounds)
         yield f"plain lines: {ratio:.2f} times as fast as the baseline, best of 5 (target: 0.95, allowing for noise)", ratio >= 0.95

@@ -13,7 +13,7 @@ from wire_load import crc32c, varint
 # Codec number and command. The frames are like the Java client's: no content size, no checksum, the default level.
 CODECS = {"lz4": (3, "lz4 -qc -B4 -BI --no-frame-crc"), "zstd": (4, "zstd -c -3 --no-check")}
 TRANSACTIONAL = 0x10
-CRC_AT, ATTRIBUTES_AT, PRODUCER_AT, COUNT_AT = 17, 21, 43, 57
+CRC_AT, ATTRIBUTES_AT, PRODUCER_AT, COUNT_AT, RECORDS_AT = 17, 21, 43, 57, 61
 
 
 def build(records: Iterable[tuple[str, str]], codec: str | None = None, attributes: int = 0) -> bytes:

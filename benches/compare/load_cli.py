@@ -4,12 +4,21 @@ import os
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import events
 import meter
 from target import Target, Turn, expect
 
 EVENTS = 1_000_000
+
+
+def events_file(target: Target, *, envelopes: bool = False) -> Path:
+    count = target.size(EVENTS, 1)
+    file = target.inputs / f"events-{count}" / ("events.jsonl" if envelopes else "events.tsv")
+    if not file.exists():
+        events.write(file.parent, count)
+    return file
 
 
 @contextmanager
@@ -20,9 +29,7 @@ def produce(target: Target, *, kcat: bool = False, partitions: int = 12, codec: 
     def turn(factor: float) -> meter.Sample:
         # A factor above 1 repeats the file, because generating events takes longer than producing them.
         count, repeats = target.size(EVENTS, 1), round(factor)
-        file = target.inputs / f"events-{count}" / ("events.jsonl" if envelopes else "events.tsv")
-        if not file.exists():
-            events.write(file.parent, count)
+        file = events_file(target, envelopes=envelopes)
         with target.topic(partitions) as client:
             # One record in each partition makes the broker create its files before the clock starts.
             target.klog("produce", client.topic, "-f", r"%p %v\n", stdin="".join(f"{index} first\n" for index in range(partitions)))

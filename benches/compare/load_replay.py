@@ -13,6 +13,8 @@ from target import Target, Turn, expect
 
 IN_FLIGHT = 4
 EVENTS_IN_16_KIB = 62
+# About 16 KiB after compression, which is the Java client's default batch.size.
+EVENTS_PER_BATCH = {"lz4": 180, "zstd": 300}
 
 
 def replay(client: Client, pool: list[bytes], count: int) -> None:
@@ -30,10 +32,10 @@ def over_tls(target: Target, topic: str) -> Client:
     return Client(target.server.tls, topic)
 
 
-def produce_turn(target: Target, pool: list[bytes], requests: int, factor: float, *, tls: bool = False) -> Sample:
+def produce_turn(target: Target, pool: list[bytes], requests: int, factor: float, *, tls: bool = False, config: str = "") -> Sample:
     count = target.size(requests, factor)
     sent = sum(islice(cycle(map(len, pool)), count))
-    with target.topic() as plain, closing(over_tls(target, plain.topic) if tls else plain) as client:
+    with target.topic(1, *config.split()) as plain, closing(over_tls(target, plain.topic) if tls else plain) as client:
         with target.measure_brokers(sent, sent) as sample:
             replay(client, pool, count)
         if client.fetch(0, len(pool[0]))[batches.CRC_AT :] != pool[0][batches.CRC_AT :]:
@@ -43,14 +45,13 @@ def produce_turn(target: Target, pool: list[bytes], requests: int, factor: float
 
 @contextmanager
 def compressed(codec: str, target: Target) -> Iterator[Turn]:
-    # About 16 KiB after compression, which is the Java client's default batch.size.
-    yield partial(produce_turn, target, batches.varied({"lz4": 180, "zstd": 300}[codec], codec), 10_000)
+    yield partial(produce_turn, target, batches.varied(EVENTS_PER_BATCH[codec], codec), 10_000)
 
 
 @contextmanager
-def replicated(target: Target) -> Iterator[Turn]:
+def replicated(target: Target, config: str = "") -> Iterator[Turn]:
     # Enough to roll a segment of the default size.
-    yield partial(produce_turn, target, [wire_load.batch(1000, 1000)], 1200)
+    yield partial(produce_turn, target, [wire_load.batch(1000, 1000)], 1200, config=config)
 
 
 @contextmanager

@@ -58,7 +58,7 @@ class Runner:
     def on_new_server(self, row: Row, factor: float) -> Sample:
         """A new process keeps earlier loads out of the peak memory."""
         with self.start(self.binary, row.nodes) as server:
-            with row.load(Target(server, self.binary, self.work, self.scale * row.scaling_base)) as turn:
+            with (row.scaling_load or row.load)(Target(server, self.binary, self.work, self.scale * row.scaling_base)) as turn:
                 return turn(factor)
 
     @contextmanager
@@ -94,6 +94,7 @@ class Runner:
                 sides.reverse()
                 for _, turn, samples in sides:
                     samples.append(turn(1))
+                ours[-1].floor = row.floor(target) if row.floor else 0
         return ours, theirs
 
     def report(self, name: str, ours: list[Sample], theirs: list[Sample]) -> None:
@@ -106,7 +107,8 @@ class Runner:
             value = statistics.median(map(figure.of, ours))
             reference = statistics.median(map(figure.of, theirs)) if theirs else None
             goals = figure.goals(peer, value / reference) if reference and not self.baseline else []
-            self.results.beside(peer).add(row.title, figure.unit, reference, value, goals=goals)
+            floor = statistics.median(one.floor for one in ours) if row.floor and figure is row.figures[0] else None
+            self.results.beside(peer).add(row.title, figure.unit, reference, value, floor, goals)
 
 
 def warm_up(server: Server, turn: Turn, factor: float, seconds_max: float) -> None:
