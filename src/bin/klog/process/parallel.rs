@@ -7,8 +7,6 @@ use std::thread;
 
 /// One thread takes all results, and cannot keep up with more threads than this.
 const THREADS_MAX: usize = 8;
-/// How many items per thread may be started before their results are taken. This limits the memory if taking is slow.
-const AHEAD_PER_THREAD: usize = 2;
 /// The usual size of the main thread's stack. A deep jq expression must not fail only because another thread runs it.
 const STACK_BYTES: usize = 8 << 20;
 
@@ -22,13 +20,16 @@ pub fn threads_count() -> usize {
 ///
 /// Each of the `states` belongs to one thread. The first is for the calling thread, which works whenever the next result is not ready.
 /// If the system allows no more threads, it does all the work.
+///
+/// At most `ahead_per_thread` results per thread wait to be taken. More take more memory, but bridge longer pauses of one thread.
 pub fn in_order<S: Send, I: Send, T: Send, B>(
     states: &mut [S],
     items: Vec<I>,
+    ahead_per_thread: usize,
     work: &(dyn Fn(&mut S, I) -> T + Sync),
     take: &mut dyn FnMut(T) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
-    let ahead_max = states.len() * AHEAD_PER_THREAD;
+    let ahead_max = states.len() * ahead_per_thread;
     let (own, others) = states.split_first_mut().expect("the calling thread has a state");
     let (jobs, queue) = mpsc::channel::<(I, mpsc::Sender<T>)>();
     let queue = Mutex::new(queue);
@@ -86,8 +87,8 @@ mod tests {
                 started.fetch_add(1, Ordering::Relaxed);
                 item
             };
-            let flow = in_order(&mut vec![(); threads_count], (0..1000).collect(), &work, &mut |item| {
-                assert!(started.load(Ordering::Relaxed) <= item + threads_count * AHEAD_PER_THREAD);
+            let flow = in_order(&mut vec![(); threads_count], (0..1000).collect(), 2, &work, &mut |item| {
+                assert!(started.load(Ordering::Relaxed) <= item + threads_count * 2);
                 taken.push(item);
                 if item == 900 { ControlFlow::Break("stopped") } else { ControlFlow::Continue(()) }
             });
@@ -98,7 +99,7 @@ mod tests {
     #[test]
     fn items_run_at_the_same_time() {
         let (barrier, mut leaders_count) = (Barrier::new(2), 0);
-        let _ = in_order(&mut [(); 3], vec![(); 2], &|(), ()| barrier.wait().is_leader(), &mut |is_leader| {
+        let _ = in_order(&mut [(); 3], vec![(); 2], 1, &|(), ()| barrier.wait().is_leader(), &mut |is_leader| {
             leaders_count += usize::from(is_leader);
             ControlFlow::<()>::Continue(())
         });

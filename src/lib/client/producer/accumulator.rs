@@ -25,6 +25,8 @@ pub(super) struct OpenBatch {
     pub(super) builder: BatchBuilder,
     /// The records' tags, as runs of a first tag and a count.
     pub(super) tags: Vec<(u64, u32)>,
+    /// The tag that would continue the last run. With many partitions, reading it from `tags` would miss the cache for each record.
+    pub(super) next_tag: u64,
     pub(super) waiters: Vec<Waiter>,
     pub(super) opened: Instant,
     /// Bytes charged to `buffer.memory`.
@@ -34,6 +36,16 @@ pub(super) struct OpenBatch {
 }
 
 impl OpenBatch {
+    /// Appends a tag. Consecutive tags are stored as one run, whose count cannot overflow in a batch of at most 2 GiB.
+    #[inline]
+    fn push_tag(&mut self, tag: u64) {
+        match self.tags.last_mut().filter(|_| tag == self.next_tag) {
+            Some((_, count)) => *count += 1,
+            None => self.tags.push((tag, 1)),
+        }
+        self.next_tag = tag.wrapping_add(1);
+    }
+
     fn is_for_pool(&self) -> bool {
         self.builder.needs_compression() && self.builder.bytes_len() >= POOLED_BYTES_MIN
     }
@@ -267,7 +279,7 @@ impl Accumulator {
             }
             let timestamp = record.timestamp.map_or_else(|| writer.clock.read(), |at| at.0);
             if let Ok(nth) = open.builder.append(timestamp, record.key, record.value, record.headers) {
-                push_tag(&mut open.tags, tag);
+                open.push_tag(tag);
                 if let Some(waiter) = waiter {
                     open.waiters.push((nth, waiter));
                 }
@@ -309,7 +321,7 @@ impl Accumulator {
             return Err(PushError::TooLarge { bytes_len, bytes_max: i32::MAX as usize });
         }
         let waiters = waiter.map(|waiter| (0, waiter)).into_iter().collect();
-        let opened = OpenBatch { builder, tags, waiters, opened: Instant::now(), charged, job: None };
+        let opened = OpenBatch { builder, tags, next_tag: tag.wrapping_add(1), waiters, opened: Instant::now(), charged, job: None };
         self.outstanding.fetch_add(1, Ordering::AcqRel);
         if let Some(full) = state.open.replace(opened) {
             state.full.push_back(full);
@@ -546,15 +558,6 @@ impl PartitionQueue {
 fn record_len(record: &NewRecord<'_>) -> usize {
     let headers: usize = record.headers.iter().map(|header| 10 + header.key.len() + header.value.map_or(0, <[u8]>::len)).sum();
     32 + record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) + headers
-}
-
-/// Appends a tag. Consecutive tags are stored as one run.
-#[inline]
-fn push_tag(tags: &mut Vec<(u64, u32)>, tag: u64) {
-    match tags.last_mut() {
-        Some((first, count)) if first.wrapping_add(u64::from(*count)) == tag && *count < u32::MAX => *count += 1,
-        Some(_) | None => tags.push((tag, 1)),
-    }
 }
 
 #[cfg(test)]

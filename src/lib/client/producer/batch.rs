@@ -93,6 +93,7 @@ impl Batch {
         let empty = || OpenBatch {
             builder: BatchBuilder::new(options),
             tags: Vec::new(),
+            next_tag: 0,
             waiters: Vec::new(),
             opened: self.opened,
             charged: 0,

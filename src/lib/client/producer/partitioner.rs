@@ -121,7 +121,8 @@ impl Partitioner {
 
 /// Java's `BuiltInPartitioner.partitionForKey`.
 fn murmur2_partition(key: &[u8], count: usize) -> usize {
-    (murmur2(key) & 0x7fff_ffff) as usize % count
+    // A 32-bit division is several times faster on some processors.
+    ((murmur2(key) & 0x7fff_ffff) % u32::try_from(count).unwrap_or(u32::MAX)) as usize
 }
 
 /// librdkafka's `rd_kafka_msg_partitioner_consistent`.

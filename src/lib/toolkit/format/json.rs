@@ -7,6 +7,8 @@ use std::fmt;
 
 use serde::de::{Deserializer, Visitor};
 
+use super::swar::{bytes_below, len_before, splat};
+
 /// The maximum nesting of arrays and objects.
 const DEPTH_MAX: usize = 512;
 
@@ -152,20 +154,10 @@ pub(super) fn is_whitespace(byte: u8) -> bool {
     matches!(byte, b' ' | b'\n' | b'\r' | b'\t')
 }
 
-/// Returns the number of bytes before the first quote, backslash or control character. Tests eight bytes at a time (SWAR).
+/// Returns the number of bytes before the first quote, backslash or control character.
 #[inline]
 pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
-    let splat = |byte| u64::from_le_bytes([byte; 8]);
-    // Sets the top bit of each byte below `limit`. A borrow can add false matches, but only after a true one.
-    let below = |word: u64, limit| word.wrapping_sub(splat(limit)) & !word & splat(0x80);
-    let (words, rest) = bytes.as_chunks();
-    for (index, word) in words.iter().copied().map(u64::from_le_bytes).enumerate() {
-        let found = below(word, b' ') | below(word ^ splat(b'"'), 1) | below(word ^ splat(b'\\'), 1);
-        if found != 0 {
-            return index * 8 + found.trailing_zeros() as usize / 8;
-        }
-    }
-    words.len() * 8 + rest.iter().take_while(|byte| !matches!(byte, ..b' ' | b'"' | b'\\')).count()
+    len_before(bytes, |word| bytes_below(word, b' ') | bytes_below(word ^ splat(b'"'), 1) | bytes_below(word ^ splat(b'\\'), 1))
 }
 
 /// Returns whether `bytes` is exactly one JSON value in UTF-8.

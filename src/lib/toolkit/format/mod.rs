@@ -12,6 +12,7 @@ pub mod offset_expr;
 pub mod offsets_csv;
 pub mod output;
 pub mod record;
+mod swar;
 pub mod terminal;
 pub mod text;
 pub mod time;

@@ -22,6 +22,9 @@ const GROUP_RECORDS: usize = 16 << 10;
 const PIECE_RECORDS: usize = 256;
 /// A thread leaves the rest of its piece to the printer once its output is this large.
 const PIECE_BYTES_MAX: usize = 1 << 20;
+/// How many decompressed batches and formatted pieces per thread may wait for a slow reader.
+const BATCHES_AHEAD: usize = 2;
+const PIECES_AHEAD: usize = 8;
 
 /// `Break` has the reason to stop printing a fetch.
 pub(super) type Flow = ControlFlow<anyhow::Result<StopReason>>;
@@ -75,7 +78,7 @@ impl Reader<'_> {
         let batches = || printing.fetched.stored_batches();
         if threads_count > 1 && batches().next().is_some_and(|batch| batch.is_ok_and(|batch| batch.is_worth_a_thread())) {
             let decompress = |(): &mut (), batch: Result<_, _>| batch.and_then(StoredBatch::decompress);
-            in_order(&mut vec![(); threads_count], batches().collect(), &decompress, &mut take)?;
+            in_order(&mut vec![(); threads_count], batches().collect(), BATCHES_AHEAD, &decompress, &mut take)?;
         } else {
             printing.fetched.batches().try_for_each(take)?;
         }
@@ -100,23 +103,28 @@ impl Reader<'_> {
     }
 
     fn print_group(&mut self, printing: Printing<'_>, batches: &[FetchedBatch<'_>]) -> Flow {
-        let (mut records, mut last) = (Vec::new(), ControlFlow::Continue(()));
-        for record in batches.iter().flat_map(FetchedBatch::records) {
-            match record {
-                Ok(record) if printing.end.is_some_and(|end| record.offset >= end) => last = ControlFlow::Break(Ok(StopReason::RangeEnd)),
-                Ok(record) => records.extend(self.printer.is_in_range(printing.fetched, &record).then_some(record)),
-                Err(error) => last = fail(error),
+        let mut records = Vec::new();
+        let mut collect = || {
+            for batch in batches {
+                for record in batch.records() {
+                    let record = record.map_or_else(|error| ControlFlow::Break(Err(error.into())), ControlFlow::Continue)?;
+                    if printing.end.is_some_and(|end| record.offset >= end) {
+                        return ControlFlow::Break(Ok(StopReason::RangeEnd));
+                    }
+                    if self.printer.is_in_range(printing.fetched, &record) {
+                        records.push(record);
+                    }
+                    if records.len() == GROUP_RECORDS {
+                        self.print_records(printing, &std::mem::take(&mut records))?;
+                    }
+                }
             }
-            if last.is_break() {
-                break;
-            }
-            if records.len() == GROUP_RECORDS {
-                self.print_records(printing, &records)?;
-                records.clear();
-            }
-        }
+            ControlFlow::Continue(())
+        };
+        let flow = collect();
+        // The records before an error or the end of the range.
         self.print_records(printing, &records)?;
-        last
+        flow
     }
 
     fn print_records(&mut self, printing: Printing<'_>, records: &[ConsumerRecord<'_>]) -> Flow {
@@ -127,7 +135,7 @@ impl Reader<'_> {
         formatters.resize_with(threads_count(), || self.printer.for_another_thread());
         let format = |printer: &mut Printer<'_>, piece| Formatted::new(printer, printing.fetched, piece);
         let pieces = records.chunks(PIECE_RECORDS).collect();
-        let flow = in_order(&mut formatters, pieces, &format, &mut |formatted| self.print_formatted(printing, formatted));
+        let flow = in_order(&mut formatters, pieces, PIECES_AHEAD, &format, &mut |formatted| self.print_formatted(printing, formatted));
         self.formatters = formatters;
         flow
     }

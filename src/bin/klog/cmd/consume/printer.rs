@@ -68,7 +68,7 @@ impl<'a> Printer<'a> {
             Layout::Csv => false,
         };
         let may_warn = self.options.decoding.as_ref().is_some_and(DecodingOptions::is_implicit);
-        (is_expensive || matches!(self.options.layout, Layout::Json)) && is_independent && !may_warn
+        is_expensive && is_independent && !may_warn
     }
 
     /// Returns a printer for [`Printer::print_view`], if [`Printer::can_format_in_parallel`].

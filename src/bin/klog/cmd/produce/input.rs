@@ -209,7 +209,7 @@ impl Feeder<'_, '_> {
         if lookaheads.len() > 1 {
             let pieces = (0..bytes.len()).step_by(PIECE_BYTES).map(|start| start..bytes.len().min(start + PIECE_BYTES)).collect();
             let parse = |lookahead: &mut Lookahead<'_>, piece: std::ops::Range<usize>| (piece.end, lookahead.parse(bytes, piece));
-            let flow = in_order(&mut lookaheads, pieces, &parse, &mut |(end, ahead)| {
+            let flow = in_order(&mut lookaheads, pieces, PARALLEL_BYTES_MAX / PIECE_BYTES, &parse, &mut |(end, ahead)| {
                 self.feed(source, end, at_end, ahead).transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
             });
             if let ControlFlow::Break(stop) = flow {

@@ -88,7 +88,7 @@ impl<'f> RecordParser<'f> {
 impl Lookahead<'_> {
     /// Parses the records of `input` that start within `range`.
     pub fn parse(&mut self, input: &[u8], range: Range<usize>) -> ParsedAhead {
-        let mut ahead = ParsedAhead { records: VecDeque::with_capacity(range.len() / 128), bytes: Vec::with_capacity(2 * range.len()) };
+        let mut ahead = ParsedAhead { records: VecDeque::with_capacity(range.len() / 64), bytes: Vec::with_capacity(2 * range.len()) };
         let mut position = range.start;
         for _ in 0..GUESSES_MAX {
             let Some(start) = self.guess_start(&input[position.min(range.end)..range.end]) else { break };
@@ -142,11 +142,16 @@ impl Lookahead<'_> {
 }
 
 impl StoredRecord {
+    #[inline(always)]
     fn new(record: &InputRecord<'_>, input: Range<usize>, state: DocumentSplitter, bytes: &mut Vec<u8>) -> StoredRecord {
         let mut store = |part: &[u8]| {
             bytes.extend_from_slice(part);
             bytes.len() - part.len()..bytes.len()
         };
+        let mut headers = Vec::new();
+        for (name, value) in &record.headers {
+            headers.push((store(name), value.as_deref().map(&mut store)));
+        }
         StoredRecord {
             input,
             lines_count: 0,
@@ -157,19 +162,24 @@ impl StoredRecord {
             timestamp: record.timestamp,
             key: record.key.as_deref().map(&mut store),
             value: record.value.as_deref().map(&mut store),
-            headers: record.headers.iter().map(|(name, value)| (store(name), value.as_deref().map(&mut store))).collect(),
+            headers,
         }
     }
 
+    #[inline(always)]
     fn to_record<'a>(&self, bytes: &'a [u8]) -> InputRecord<'a> {
         let part = |range: &Range<usize>| Cow::Borrowed(&bytes[range.clone()]);
+        let mut headers = Vec::new();
+        for (name, value) in &self.headers {
+            headers.push((part(name), value.as_ref().map(part)));
+        }
         InputRecord {
             topic: self.topic.clone().map(|range| String::from_utf8_lossy(&bytes[range])),
             partition: self.partition,
             timestamp: self.timestamp,
             key: self.key.as_ref().map(part),
             value: self.value.as_ref().map(part),
-            headers: self.headers.iter().map(|(name, value)| (part(name), value.as_ref().map(part))).collect(),
+            headers,
         }
     }
 }

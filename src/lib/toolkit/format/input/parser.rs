@@ -227,7 +227,8 @@ impl LineEnding {
     }
 
     fn count(self, text: &[u8]) -> u64 {
-        memchr_iter(self.last_byte(), text).count() as u64
+        // For short text, searching is faster than the iterator's `count`.
+        if text.is_empty() { 0 } else { memchr_iter(self.last_byte(), text).fold(0, |count, _| count + 1) }
     }
 }
 

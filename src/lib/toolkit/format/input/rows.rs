@@ -2,9 +2,10 @@
 //! not copy the input, so several threads can start anywhere in one buffer.
 
 use csv::ByteRecord;
-use memchr::{memchr, memchr3};
+use memchr::memchr;
 
 use crate::config::text::BYTE_ORDER_MARK;
+use crate::toolkit::format::swar::{bytes_below, len_before, splat};
 
 /// Reads the complete rows of a buffer, one after another.
 pub struct RowReader<'a> {
@@ -45,7 +46,7 @@ pub(super) fn read_row(input: &[u8], at_end: bool, delimiter: u8, row: &mut Byte
             };
             rest = after;
         }
-        let (plain, after) = rest.split_at(memchr3(delimiter, b'\n', b'\r', rest).unwrap_or(rest.len()));
+        let (plain, after) = rest.split_at(plain_len(rest, delimiter));
         if quoted.is_empty() {
             row.push_field(plain);
         } else {
@@ -58,6 +59,12 @@ pub(super) fn read_row(input: &[u8], at_end: bool, delimiter: u8, row: &mut Byte
             None => return at_end.then_some(input.len()),
         }
     }
+}
+
+/// Returns the number of bytes before the first delimiter or line break.
+fn plain_len(text: &[u8], delimiter: u8) -> usize {
+    let ends = [delimiter, b'\n', b'\r'];
+    len_before(text, |word| ends.iter().fold(0, |found, end| found | bytes_below(word ^ splat(*end), 1)))
 }
 
 /// Appends the text before the closing quote to `cell`, and returns what follows that quote. Two quotes stand for one.

@@ -9,6 +9,7 @@ use super::rows::{RowReader, filled_width, padding_len, read_row};
 use super::{FieldMapping, InputError, ParseStep, Warnings};
 use crate::config::text::BYTE_ORDER_MARK;
 use crate::schema::CellType;
+use crate::toolkit::format::json::unescaped_len;
 use crate::toolkit::format::jsonl::{write_escaped, write_string};
 
 /// The number of rows that are examined for the decimal mark and the date order before the first is converted.
@@ -104,9 +105,16 @@ impl TableParser {
         }
         let quoted: Vec<bool> =
             if self.header.is_padded { cell_spans(text, &self.row).map(|(quoted, _)| quoted).collect() } else { Vec::new() };
+        let needs_escapes = unescaped_len(self.row.as_slice()) < self.row.as_slice().len();
         self.json.clear();
         for (index, (prefix, cell)) in self.prefixes.iter().zip(&self.row).enumerate() {
             let cell = if index > 0 && quoted.get(index) == Some(&false) { cell.strip_prefix(b" ").unwrap_or(cell) } else { cell };
+            if !needs_escapes && self.types[index] == CellType::Other {
+                self.json.extend_from_slice(prefix);
+                self.json.extend_from_slice(cell);
+                self.json.push(b'"');
+                continue;
+            }
             let converted = self.converter.convert(self.types[index], cell);
             let converted = converted.map_err(|reason| invalid(format!("column {}: {reason}", self.header.names[index])))?;
             self.json.extend_from_slice(prefix);
