@@ -1,6 +1,6 @@
 # Print an optspec for argparse to handle cmd's options that are independent of any subcommand.
 function __fish_klog_global_optspecs
-    string join \n help-json b/brokers= X/property= F/properties= profile= json no-headers q/quiet v/verbose h/help V/version
+    string join \n help-json b/brokers= X/property= F/properties= profile= proxy= address-map= password-command= json no-headers q/quiet v/verbose h/help V/version
 end
 
 function __fish_klog_needs_command
@@ -28,6 +28,9 @@ complete -c klog -n "__fish_klog_needs_command" -s b -l brokers -d 'Bootstrap br
 complete -c klog -n "__fish_klog_needs_command" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_needs_command" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_needs_command" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_needs_command" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_needs_command" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_needs_command" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_needs_command" -l help-json -d 'Print all subcommands and flags as JSON'
 complete -c klog -n "__fish_klog_needs_command" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_needs_command" -l no-headers -d 'Omit the header line of tables'
@@ -76,6 +79,9 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -s b -l brokers -d 'Boo
 complete -c klog -n "__fish_klog_using_subcommand serve" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l env -d 'Read configs from KAFKA_* variables'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-authorize -d 'Apply the ACLs to the registry\'s clients'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-read-only -d 'Reject all changes to the registry'
@@ -128,6 +134,9 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -s b -l brokers -d 'B
 complete -c klog -n "__fish_klog_using_subcommand produce" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s Z -l null -d 'Send empty values as null (tombstones)'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s J -l json-lines -d 'Read records as printed by \'klog consume -J\''
 complete -c klog -n "__fish_klog_using_subcommand produce" -s T -l tee -d 'Also copy the values to stdout'
@@ -170,6 +179,9 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -s b -l brokers -d 'B
 complete -c klog -n "__fish_klog_using_subcommand consume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s r -l regex -d 'Treat topic names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand consume" -l last-per-key -d 'Print the current value of each key, then exit'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s e -l exit -d 'Exit at the current end of the partitions'
@@ -186,6 +198,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_sub
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s q -l quiet -d 'Print only data and errors'
@@ -214,6 +229,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l if-not-exists -d 'Succeed if the topic already exists'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l json -d 'Print results and errors as JSON'
@@ -225,6 +243,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s i -l internal -d 'Include internal topics'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l names -d 'Print only the names (faster)'
@@ -240,6 +261,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l groups -d 'Also list the groups that read each topic, and their lag'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
@@ -251,6 +275,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l if-exists -d 'Succeed if the topic does not exist'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask for confirmation'
@@ -264,6 +291,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s q -l quiet -d 'Print only data and errors'
@@ -279,6 +309,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l no-headers -d 'Omit the header line of tables'
@@ -294,6 +327,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l cancel -d 'Cancel reassignments in progress'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l no-wait -d 'Do not wait for the reassignments to finish'
@@ -310,6 +346,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l json -d 'Print results and errors as JSON'
@@ -326,6 +365,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s q -l quiet -d 'Print only data and errors'
@@ -336,6 +378,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l prune -d 'Delete topics and configs that are not in the file'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l dry-run -d 'Show the changes without making them'
@@ -357,6 +402,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l no-records -d 'Create the target without copying records'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l append -d 'Append to an existing target topic'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l json -d 'Print results and errors as JSON'
@@ -374,6 +422,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l again -d 'Also send the records that earlier runs sent'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l dry-run -d 'Show the changes without making them'
@@ -388,6 +439,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s q -l quiet -d 'Print only data and errors'
@@ -397,6 +451,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s q -l quiet -d 'Print only data and errors'
@@ -406,6 +463,9 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s q -l quiet -d 'Print only data and errors'
@@ -415,6 +475,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_sub
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s q -l quiet -d 'Print only data and errors'
@@ -433,6 +496,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l names -d 'Print only the names (faster)'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
@@ -444,6 +510,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l watch -d 'Refresh every two seconds'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
@@ -457,6 +526,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'
@@ -468,6 +540,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s q -l quiet -d 'Print only data and errors'
@@ -477,6 +552,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
@@ -489,6 +567,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l json -d 'Print results and errors as JSON'
@@ -500,6 +581,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l all -d 'Remove all members'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l dry-run -d 'Show the changes without making them'
@@ -512,6 +596,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s q -l quiet -d 'Print only data and errors'
@@ -527,6 +614,9 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s q -l quiet -d 'Print only data and errors'
@@ -536,6 +626,9 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s q -l quiet -d 'Print only data and errors'
@@ -560,6 +653,9 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
@@ -570,6 +666,9 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l no-headers -d 'Omit the header line of tables'
@@ -581,6 +680,9 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l no-headers -d 'Omit the header line of tables'
@@ -593,6 +695,9 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l no-headers -d 'Omit the header line of tables'
@@ -606,6 +711,9 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l json -d 'Print results and errors as JSON'
@@ -617,6 +725,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_su
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s q -l quiet -d 'Print only data and errors'
@@ -634,6 +745,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l deleted -d 'Include soft-deleted versions'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
@@ -645,6 +759,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l deleted -d 'Include soft-deleted versions'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l no-headers -d 'Omit the header line of tables'
@@ -660,6 +777,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l normalize -d 'Store the schema in normalized form'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l no-headers -d 'Omit the header line of tables'
@@ -675,6 +795,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s q -l quiet -d 'Print only data and errors'
@@ -685,6 +808,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l permanent -d 'Delete permanently instead of soft-deleting'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
@@ -698,6 +824,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l global -d 'Use the global config; omit SUBJECT'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l reset -d 'Delete the config, so that the default applies'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l json -d 'Print results and errors as JSON'
@@ -714,6 +843,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l no-auth -d 'Do not require clients to authenticate'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l authorize -d 'Apply the brokers\' ACLs to each client'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l read-only -d 'Reject all changes'
@@ -726,6 +858,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_s
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s q -l quiet -d 'Print only data and errors'
@@ -775,6 +910,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s d -l detach -d 'Run the cluster in the background'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l tls -d 'Require TLS, with a generated CA and certificate'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l dry-run -d 'Only show what a Compose file would start'
@@ -795,6 +933,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l tls -d 'Require TLS, with a generated CA and certificate'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l hold -d 'Run no command: print JSON and wait for stdin to close'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l json -d 'Print results and errors as JSON'
@@ -808,6 +949,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l watch -d 'Refresh every second'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l no-headers -d 'Omit the header line of tables'
@@ -819,6 +963,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s q -l quiet -d 'Print only data and errors'
@@ -829,6 +976,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l hang -d 'Leave client connections open'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l no-headers -d 'Omit the header line of tables'
@@ -840,6 +990,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s q -l quiet -d 'Print only data and errors'
@@ -850,6 +1003,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s q -l quiet -d 'Print only data and errors'
@@ -860,6 +1016,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s q -l quiet -d 'Print only data and errors'
@@ -870,6 +1029,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l rolling -d 'Restart one node at a time'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l no-headers -d 'Omit the header line of tables'
@@ -881,6 +1043,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l clients -d 'Also block client traffic'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l no-headers -d 'Omit the header line of tables'
@@ -892,6 +1057,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s q -l quiet -d 'Print only data and errors'
@@ -902,6 +1070,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s q -l quiet -d 'Print only data and errors'
@@ -914,6 +1085,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s y -l yes -d 'Do not ask before corrupting the only replica'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l no-headers -d 'Omit the header line of tables'
@@ -924,6 +1098,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s q -l quiet -d 'Print only data and errors'
@@ -938,6 +1115,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s q -l quiet -d 'Print only data and errors'
@@ -947,6 +1127,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s q -l quiet -d 'Print only data and errors'
@@ -961,6 +1144,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'
@@ -974,6 +1160,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Print only data and errors'
@@ -984,6 +1173,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l dry-run -d 'Show the reassignments without making them'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l json -d 'Print results and errors as JSON'
@@ -997,6 +1189,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s f -l follow -d 'Keep printing new lines'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l no-headers -d 'Omit the header line of tables'
@@ -1015,6 +1210,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s a -l all -d 'Also show heartbeats and empty fetches'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l no-headers -d 'Omit the header line of tables'
@@ -1027,6 +1225,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s q -l quiet -d 'Print only data and errors'
@@ -1038,6 +1239,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s q -l quiet -d 'Print only data and errors'
@@ -1048,6 +1252,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l dry-run -d 'Show what would be deleted'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l json -d 'Print results and errors as JSON'
@@ -1059,6 +1266,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
@@ -1068,6 +1278,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l apis -d 'Also list the API versions that each broker supports'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l no-headers -d 'Omit the header line of tables'
@@ -1078,6 +1291,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l unclean -d 'Allow a leader from outside the ISR (can lose data)'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l dry-run -d 'Show the candidates without electing them'
@@ -1090,6 +1306,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s q -l quiet -d 'Print only data and errors'
@@ -1101,6 +1320,9 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l no-headers -d 'Omit the header line of tables'
@@ -1113,6 +1335,9 @@ complete -c klog -n "__fish_klog_using_subcommand top" -s b -l brokers -d 'Boots
 complete -c klog -n "__fish_klog_using_subcommand top" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand top" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand top" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand top" -s r -l regex -d 'Treat topic names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand top" -s i -l internal -d 'Include internal topics'
 complete -c klog -n "__fish_klog_using_subcommand top" -l once -d 'Print one snapshot and exit, even on a terminal'
@@ -1130,6 +1355,9 @@ complete -c klog -n "__fish_klog_using_subcommand console" -s b -l brokers -d 'B
 complete -c klog -n "__fish_klog_using_subcommand console" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l read-only -d 'Reject all changes'
 complete -c klog -n "__fish_klog_using_subcommand console" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand console" -l no-headers -d 'Omit the header line of tables'
@@ -1140,6 +1368,9 @@ complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_su
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s q -l quiet -d 'Print only data and errors'
@@ -1154,6 +1385,9 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s q -l quiet -d 'Print only data and errors'
@@ -1164,6 +1398,9 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data and errors'
@@ -1174,6 +1411,9 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l dry-run -d 'Validate the change without making it'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l no-headers -d 'Omit the header line of tables'
@@ -1185,6 +1425,9 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l dry-run -d 'Validate the change without making it'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l no-headers -d 'Omit the header line of tables'
@@ -1195,6 +1438,9 @@ complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subc
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s q -l quiet -d 'Print only data and errors'
@@ -1208,6 +1454,9 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
@@ -1220,6 +1469,9 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l password-stdin -d 'Read the password from the first line of stdin'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l no-headers -d 'Omit the header line of tables'
@@ -1233,6 +1485,9 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l password-stdin -d 'Read the password from the first line of stdin'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l no-headers -d 'Omit the header line of tables'
@@ -1245,6 +1500,9 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
@@ -1256,6 +1514,9 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_sub
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s q -l quiet -d 'Print only data and errors'
@@ -1271,6 +1532,9 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l user-defaults -d 'Default quota for users without their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l client-defaults -d 'Default quota for client IDs without their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l ip-defaults -d 'Default quota for IP addresses without their own'
@@ -1286,6 +1550,9 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l user-defaults -d 'Default quota for users without their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l client-defaults -d 'Default quota for client IDs without their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l ip-defaults -d 'Default quota for IP addresses without their own'
@@ -1302,6 +1569,9 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l user-defaults -d 'Default quota for users without their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l client-defaults -d 'Default quota for client IDs without their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l ip-defaults -d 'Default quota for IP addresses without their own'
@@ -1315,6 +1585,9 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s q -l quiet -d 'Print only data and errors'
@@ -1331,6 +1604,9 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l cluster -d 'The cluster resource'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
@@ -1346,6 +1622,9 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l cluster -d 'The cluster resource'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l deny -d 'Deny the operations instead of allowing them'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l dry-run -d 'Show the changes without making them'
@@ -1363,6 +1642,9 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l cluster -d 'The cluster resource'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l deny -d 'Remove only deny ACLs'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l all -d 'Remove all ACLs'
@@ -1381,6 +1663,9 @@ complete -c klog -n "__fish_klog_using_subcommand mirror" -s b -l brokers -d 'Bo
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand mirror" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand mirror" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand mirror" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s r -l regex -d 'Treat topic names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l follow -d 'Keep mirroring new records'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l dry-run -d 'Show what would be mirrored'
@@ -1393,6 +1678,9 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_sub
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s q -l quiet -d 'Print only data and errors'
@@ -1416,6 +1704,9 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s q -l quiet -d 'Print only data and errors'
@@ -1431,6 +1722,9 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s q -l quiet -d 'Print only data and errors'
@@ -1449,6 +1743,9 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s q -l quiet -d 'Print only data and errors'
@@ -1462,6 +1759,9 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s q -l quiet -d 'Print only data and errors'
@@ -1471,6 +1771,9 @@ complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s q -l quiet -d 'Print only data and errors'
@@ -1484,6 +1787,9 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s J -l json-lines -d 'Print each record as a line of JSON'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l raw -d 'Do not decode internal records'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l json -d 'Print results and errors as JSON'
@@ -1495,6 +1801,9 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s q -l quiet -d 'Print only data and errors'
@@ -1504,6 +1813,9 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l json -d 'Print results and errors as JSON'
@@ -1515,6 +1827,9 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_s
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s q -l quiet -d 'Print only data and errors'
@@ -1530,6 +1845,9 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
@@ -1539,6 +1857,9 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only data and errors'
@@ -1548,6 +1869,9 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s q -l quiet -d 'Print only data and errors'
@@ -1557,6 +1881,9 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s q -l quiet -d 'Print only data and errors'
@@ -1566,6 +1893,9 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s q -l quiet -d 'Print only data and errors'
@@ -1575,6 +1905,9 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only check that the profile exists'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
@@ -1586,6 +1919,9 @@ complete -c klog -n "__fish_klog_using_subcommand completions" -s b -l brokers -
 complete -c klog -n "__fish_klog_using_subcommand completions" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand completions" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand completions" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand completions" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand completions" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand completions" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand completions" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand completions" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand completions" -s q -l quiet -d 'Print only data and errors'
@@ -1595,6 +1931,9 @@ complete -c klog -n "__fish_klog_using_subcommand links" -s b -l brokers -d 'Boo
 complete -c klog -n "__fish_klog_using_subcommand links" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand links" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand links" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand links" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand links" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand links" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand links" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand links" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand links" -s q -l quiet -d 'Print only data and errors'
@@ -1604,6 +1943,9 @@ complete -c klog -n "__fish_klog_using_subcommand man" -s b -l brokers -d 'Boots
 complete -c klog -n "__fish_klog_using_subcommand man" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand man" -s F -l properties -d 'Read brokers and client properties from a file' -r
 complete -c klog -n "__fish_klog_using_subcommand man" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand man" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand man" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand man" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand man" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand man" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand man" -s q -l quiet -d 'Print only data and errors'

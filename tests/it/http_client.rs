@@ -30,7 +30,8 @@ pub struct MockServer {
 pub struct Request {
     /// The path and the query.
     target: String,
-    authorization: String,
+    pub authorization: String,
+    pub body: String,
     received: Instant,
 }
 
@@ -71,9 +72,11 @@ fn serve(stream: impl Read + Write, respond: &dyn Fn(Request) -> (&'static str, 
     let mut stream = BufReader::new(stream);
     let head: Vec<String> = (&mut stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let header = |name| head.iter().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
-    stream.read_exact(&mut vec![0; header("content-length: ").parse().unwrap_or(0)]).ok()?;
+    let mut body = vec![0; header("content-length: ").parse().unwrap_or(0)];
+    stream.read_exact(&mut body).ok()?;
+    let body = String::from_utf8(body).ok()?;
     let target = head.first()?.split(' ').nth(1)?.to_owned();
-    let (status, body) = respond(Request { target, authorization: header("authorization: ").to_owned(), received: Instant::now() });
+    let (status, body) = respond(Request { target, authorization: header("authorization: ").to_owned(), body, received: Instant::now() });
     write!(stream.get_mut(), "HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len()).ok()
 }
 
@@ -96,7 +99,7 @@ fn proxy_to(server: &MockServer) -> (String, mpsc::Receiver<String>) {
 }
 
 #[allow(deprecated)] // The default provider is ring, the only one that is built.
-fn server_tls() -> Option<Arc<ServerConfig>> {
+pub fn server_tls() -> Option<Arc<ServerConfig>> {
     let certificate = CertificateDer::from_pem_file(format!("{TLS}/localhost.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_file(format!("{TLS}/localhost-key.pem")).unwrap();
     Some(Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(vec![certificate], key).unwrap()))

@@ -57,6 +57,7 @@ mod cluster_secured;
 mod cluster_services;
 mod cluster_state;
 mod compose;
+mod connecting;
 mod connections;
 mod consumer_groups;
 mod containers;

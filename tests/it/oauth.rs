@@ -35,7 +35,7 @@ fn jwks(keys: &[(&str, u8)]) -> String {
     json!({ "keys": keys.iter().map(jwk).collect::<Value>() }).to_string()
 }
 
-fn now() -> i64 {
+pub fn now() -> i64 {
     jiff::Timestamp::now().as_second()
 }
 
@@ -48,7 +48,7 @@ fn token(kid: &str, seed: u8) -> String {
     sign(&json!({ "alg": "EdDSA", "kid": kid }), &json!({ "sub": "alice", "exp": now() + 3600 }), seed)
 }
 
-fn token_with(claims: &Value) -> String {
+pub fn token_with(claims: &Value) -> String {
     sign(&json!({ "alg": "EdDSA" }), claims, 1)
 }
 
@@ -58,7 +58,7 @@ fn broker(url: &str, configs: &[&str]) -> Node {
     Node::start_with(&configs.into_iter().flat_map(|config| ["--set", config]).collect::<Vec<_>>())
 }
 
-fn broker_with_file(configs: &[&str]) -> (Node, NamedTempFile) {
+pub fn broker_with_file(configs: &[&str]) -> (Node, NamedTempFile) {
     let file = NamedTempFile::new().unwrap();
     fs::write(&file, jwks(&[("a", 1)])).unwrap();
     (broker(&format!("file://{}", file.path().display()), configs), file)

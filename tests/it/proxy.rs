@@ -40,9 +40,14 @@ pub struct ProxiedNode {
 
 impl ProxiedNode {
     pub fn start() -> ProxiedNode {
+        ProxiedNode::advertising(None)
+    }
+
+    /// With `advertised`, clients must map that address to the proxy's.
+    pub fn advertising(advertised: Option<&str>) -> ProxiedNode {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let node = Node::start_with(&["--advertise", &address]);
+        let node = Node::start_with(&["--advertise", advertised.unwrap_or(&address)]);
         let hooks = Arc::<Hooks>::default();
         let is_disconnected = Arc::<AtomicBool>::default();
         let mocks = Arc::<Mocks>::default();

@@ -10,7 +10,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use klog::client::Isolation;
+use klog::client::{ConnectProperty, Isolation};
 pub use klog::config::items;
 use klog::toolkit::format::time::parse_duration;
 use klog::types::{BrokerId, limits};
@@ -39,9 +39,42 @@ pub struct ConnectionArgs {
     /// Use the brokers and client properties of this profile
     #[arg(long, value_name = "NAME")]
     pub profile: Option<String>,
+    /// Connect through a SOCKS5 proxy, such as ssh -D
+    ///
+    /// The URL is socks5://HOST:PORT. The proxy resolves host names, and also carries requests to the schema registry.
+    #[arg(long, value_name = "URL")]
+    proxy: Option<String>,
+    /// Reach a broker at another address (repeatable)
+    ///
+    /// Each side is HOST[:PORT], and the advertised host may start with *. TLS still verifies the advertised name.
+    #[arg(long, value_name = "ADVERTISED=REACHABLE")]
+    address_map: Vec<String>,
+    /// Get the SASL password or token from a command
+    ///
+    /// It runs without a shell, and prints the secret on its first line.
+    #[arg(long, value_name = "COMMAND")]
+    password_command: Option<String>,
 }
 
 impl ConnectionArgs {
+    /// Moves the flags that stand for a property into [`Self::property`]. All address map entries become one value.
+    pub fn with_flags_as_properties(mut self) -> ConnectionArgs {
+        let map_prefix = format!("{}=", ConnectProperty::ADDRESS_MAP);
+        // An empty value removes the earlier entries, so it stays separate.
+        let start = self.property.iter().rposition(|property| *property == map_prefix).unwrap_or_default();
+        let has_entries = |property: &mut String| property.starts_with(&map_prefix) && *property != map_prefix;
+        let mut entries: Vec<String> =
+            self.property.extract_if(start.., has_entries).map(|mut text| text.split_off(map_prefix.len())).collect();
+        entries.append(&mut self.address_map);
+        let flags = [
+            (ConnectProperty::ADDRESS_MAP, (!entries.is_empty()).then(|| entries.join(","))),
+            (ConnectProperty::PROXY, self.proxy.take()),
+            (ConnectProperty::PASSWORD_COMMAND, self.password_command.take()),
+        ];
+        self.property.extend(flags.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", value?))));
+        self
+    }
+
     /// Returns the `-X` properties in order, under Kafka's names. Skips those without `=`.
     pub fn properties(&self) -> impl DoubleEndedIterator<Item = (&str, &str)> {
         self.property.iter().filter_map(|property| property.split_once('=')).map(to_kafka_property)

@@ -96,7 +96,7 @@ fn parse_and_run(root: &Subcommand, args: Vec<OsString>, out: &mut Output) -> an
     let dry_run = matches!(matches.try_get_one("dry_run"), Ok(Some(true)));
     let hints = Box::leak(Box::new(HintContext::new(scopes(root), subcommand.acls)));
     *out = Output { json, quiet, verbose, headers: !no_headers, dry_run, hints, ..*out };
-    let ctx = Context { out: *out, connection: ConnectionArgs::from_arg_matches(matches)? };
+    let ctx = Context { out: *out, connection: ConnectionArgs::from_arg_matches(matches)?.with_flags_as_properties() };
     // Some hints are printed before the subcommand connects.
     if subcommand.scope == Some(Scope::Brokers) {
         ctx.repeat_broker_flags_in_hints();

@@ -1,6 +1,9 @@
 //! The state that every subcommand receives.
 
+use klog::client::ConnectProperty;
+
 use crate::args::ConnectionArgs;
+use crate::error::hints::format_flag;
 use crate::output::Output;
 
 /// The global options of one invocation.
@@ -16,10 +19,13 @@ impl Context {
         Context { out: Output { quiet: true, verbose: false, ..self.out }, connection: self.connection.clone() }
     }
 
-    /// Makes suggested commands repeat the `-b`, `--profile` and `-F` flags of this invocation.
+    /// Makes suggested commands repeat the `-b`, `--profile`, `-F`, `--proxy` and `--address-map` flags of this invocation.
     pub fn repeat_broker_flags_in_hints(&self) {
         let ConnectionArgs { profile, file, .. } = &self.connection;
         let brokers = self.connection.explicit_brokers().map(|(brokers, _)| brokers);
-        self.out.hints.set_broker_flags(brokers, profile.as_deref(), file.as_deref());
+        // An invalid proxy URL may contain a password.
+        let flag = |name, key| format_flag(name, self.connection.property(key).filter(|value| !value.contains('@')));
+        let route = flag("--proxy", ConnectProperty::PROXY) + &flag("--address-map", ConnectProperty::ADDRESS_MAP);
+        self.out.hints.set_broker_flags(brokers, profile.as_deref(), file.as_deref(), &route);
     }
 }

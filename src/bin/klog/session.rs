@@ -42,6 +42,7 @@ const NOTICEABLE_THROTTLE: Duration = Duration::from_secs(2);
 pub struct Session {
     runtime: Runtime,
     brokers: Brokers,
+    is_tunneled: bool,
     /// Whether [`Session::block_on`] prints a message about a slow request.
     reports_slow_requests: bool,
     pub client: Client,
@@ -84,11 +85,16 @@ impl Session {
         Ok(session)
     }
 
-    fn connect(runtime: Runtime, SessionConfig { client, brokers, out }: SessionConfig) -> anyhow::Result<Session> {
+    fn connect(runtime: Runtime, SessionConfig { client, options, is_tunneled, brokers, out }: SessionConfig) -> anyhow::Result<Session> {
         client.security.check_files()?;
-        let client =
-            runtime.block_on(Client::connect_with(client, &out.hints.diagnostics)).map_err(|error| connect_error(error, &brokers, out))?;
-        Ok(Session { runtime, brokers, reports_slow_requests: false, client, out })
+        let client = runtime.block_on(Client::connect_with(client, &options)).map_err(|error| connect_error(error, &brokers, out))?;
+        Ok(Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out })
+    }
+
+    /// Returns the local cluster that the advertised brokers belong to.
+    pub fn local_cluster(&self) -> Option<Home> {
+        let brokers: Vec<String> = self.client.cluster().brokers.values().map(|broker| broker.address.clone()).collect();
+        Home::serving(&brokers).filter(|_| !self.is_tunneled)
     }
 
     /// Returns the flag, with a leading space, that selects these brokers. It is for hints of a subcommand that uses two clusters.

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use self::transport::{Outgoing, Transport, TransportState};
 use super::connector::Connector;
-use super::sasl::{SaslSession, TokenCache};
+use super::sasl::{CredentialProvider, Credentials, SaslSession};
 use super::{ClientConfig, ClientError, Diagnostics, SecurityConfig, concurrent};
 use crate::types::{CollectMap as _, limits};
 use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse};
@@ -162,8 +162,13 @@ impl Connection {
         }
     }
 
-    pub(super) async fn authenticate(&mut self, config: &SecurityConfig, tokens: &Arc<TokenCache>) -> Result<(), ClientError> {
-        self.sasl_session = SaslSession::start(self, config, tokens).await?;
+    pub(super) async fn authenticate(
+        &mut self,
+        config: &SecurityConfig,
+        provider: &Arc<CredentialProvider>,
+        credentials: Credentials,
+    ) -> Result<(), ClientError> {
+        self.sasl_session = SaslSession::start(self, config, provider, credentials).await?;
         Ok(())
     }
 

@@ -1,6 +1,6 @@
-//! Opens connections to brokers: name resolution, TCP, TLS, version negotiation and SASL.
+//! Opens connections to brokers: name resolution, TCP, the proxy, TLS, version negotiation and SASL.
 //!
-//! [`resolve`] is the only place where an advertised address becomes an address to dial, and [`dial`] the only one that opens a socket.
+//! Only a [`Route`] turns an advertised address into an address to dial, and only [`dial`] opens a socket.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -14,8 +14,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::blocking::run_detached;
-use super::sasl::TokenCache;
-use super::{Boxed, ClientConfig, ClientError, ConnectFailure, Connection, Diagnostics, security};
+use super::sasl::{CredentialProvider, Credentials};
+use super::socks::SocksProxy;
+use super::{Boxed, ClientConfig, ClientError, ConnectFailure, ConnectOptions, Connection, Diagnostics, security};
 
 /// How long an attempt runs alone before the next address or broker is tried in parallel (RFC 8305).
 pub(super) const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
@@ -28,73 +29,122 @@ const KEEPALIVE_IDLE_S: u32 = 60;
 /// Opens a client's connections, and holds the state that they share.
 #[derive(Debug, Default)]
 pub struct Connector {
-    tokens: Arc<TokenCache>,
-    diagnostics: Diagnostics,
+    credentials: Arc<CredentialProvider>,
+}
+
+/// The way to one broker.
+struct Route {
+    /// The advertised or bootstrap address. TLS verifies it, and errors name it.
+    address: String,
+    /// The replacement from `address.map`.
+    mapped: Option<String>,
+    proxy: Option<SocksProxy>,
 }
 
 impl Connector {
-    pub fn new(diagnostics: Diagnostics) -> Connector {
-        Connector { tokens: Arc::default(), diagnostics }
+    pub fn new(options: ConnectOptions) -> Connector {
+        Connector { credentials: Arc::new(CredentialProvider::new(options)) }
+    }
+
+    pub fn options(&self) -> &ConnectOptions {
+        &self.credentials.options
     }
 
     /// Connects to the first IP address of `address` (`host:port`) that responds, and authenticates.
     pub fn connect<'a>(&'a self, address: &'a str, config: &'a ClientConfig) -> Boxed<'a, Connection> {
         Box::pin(async move {
-            let dns_timeout = config.connect_timeout.max(DNS_TIMEOUT_MIN);
-            let Ok(resolved) = timeout(dns_timeout, resolve(address)).await else {
-                self.diagnostics.record_connect(address, Some(ConnectFailure::DnsTimeout));
-                return Err(connect_error(address, timed_out("the DNS lookup returned no address", dns_timeout)));
-            };
-            let mut connection = self.handshake_any(address, resolved, config).await.inspect_err(|error| self.record(error))?;
-            if config.security.login {
-                connection.authenticate(&config.security, &self.tokens).await?;
+            let (options, security) = (self.options(), &config.security);
+            let get_credentials = || Credentials::get(address, security, &self.credentials);
+            // Commands run first, because a broker would close an unauthenticated connection while one prompts for input.
+            let early = if security.login && options.supplies_credentials(security) { Some(get_credentials().await?) } else { None };
+            let route = Route { address: address.to_owned(), mapped: options.address_map.get(address), proxy: options.proxy.clone() };
+            let mut connection = self.open(Arc::new(route), config).await?;
+            if security.login {
+                let credentials = match early {
+                    Some(credentials) => credentials,
+                    None => get_credentials().await?,
+                };
+                connection.authenticate(security, &self.credentials, credentials).await?;
             }
             Ok(connection)
         })
     }
 
-    async fn handshake_any(
-        &self,
-        address: &str,
-        resolved: io::Result<Vec<SocketAddr>>,
-        config: &ClientConfig,
-    ) -> Result<Connection, ClientError> {
-        let candidates = resolved.map_err(|source| connect_error(address, source))?;
+    async fn open(&self, route: Arc<Route>, config: &ClientConfig) -> Result<Connection, ClientError> {
+        let (address, diagnostics) = (route.address.as_str(), &self.options().diagnostics);
+        let dns_timeout = config.connect_timeout.max(DNS_TIMEOUT_MIN);
+        let Ok(resolved) = timeout(dns_timeout, resolve(route.first_hop())).await else {
+            diagnostics.record_connect(address, Some(ConnectFailure::DnsTimeout));
+            return Err(route.first_hop_error(timed_out("the DNS lookup returned no address", dns_timeout)));
+        };
         let config = Arc::new(config.clone());
-        let attempt = |candidate| handshake(candidate, address.to_owned(), Arc::clone(&config), self.diagnostics.clone());
+        let attempt = |candidate| handshake(candidate, Arc::clone(&route), Arc::clone(&config), diagnostics.clone());
         let rank = |error: &_| if let ClientError::Connect { source, .. } = error { Rank::of(source) } else { Rank::Other };
-        race(candidates, attempt, rank).await.map_err(|error| error.unwrap_or_else(|| connect_error(address, no_addresses())))
-    }
-
-    /// Records a failure to connect. An established [`Connection`] records its own.
-    fn record(&self, error: &ClientError) {
-        let ClientError::Connect { address, source } = error else { return };
-        // Only the TLS handshake reads from the socket before the connection is established.
-        let is_eof = source.kind() == io::ErrorKind::UnexpectedEof;
-        self.diagnostics
-            .record_connect(address, if is_eof { Some(ConnectFailure::TlsHandshakeClosed) } else { ConnectFailure::from_io(source) });
+        let result = match resolved {
+            Ok(candidates) => {
+                race(candidates, attempt, rank).await.map_err(|error| error.unwrap_or_else(|| route.first_hop_error(no_addresses())))
+            }
+            Err(source) => Err(route.first_hop_error(source)),
+        };
+        result.map_err(|error| route.record(error, diagnostics))
     }
 }
 
-/// Connects to one IP address of a broker and negotiates API versions.
+impl Route {
+    /// Returns the address that this machine or the proxy connects to.
+    fn target(&self) -> &str {
+        self.mapped.as_ref().unwrap_or(&self.address)
+    }
+
+    /// Returns the address that this machine connects to.
+    fn first_hop(&self) -> &str {
+        self.proxy.as_ref().map_or(self.target(), |proxy| &proxy.address)
+    }
+
+    fn first_hop_error(&self, source: io::Error) -> ClientError {
+        connect_error(&self.address, if let Some(proxy) = &self.proxy { proxy.unusable(&source) } else { source })
+    }
+
+    /// Records the cause of a failure to connect, and adds the mapped address to the error.
+    fn record(&self, error: ClientError, diagnostics: &Diagnostics) -> ClientError {
+        // An established connection records its own failures.
+        let ClientError::Connect { source, .. } = error else { return error };
+        // Only the TLS handshake reads from the broker before the connection is established.
+        let is_eof = source.kind() == io::ErrorKind::UnexpectedEof;
+        let cause = ConnectFailure::from_io(&source).or(is_eof.then_some(ConnectFailure::TlsHandshakeClosed));
+        diagnostics.record_connect(&self.address, cause.or(self.mapped.as_ref().map(|_| ConnectFailure::MappedAddress)));
+        match &self.mapped {
+            Some(mapped) => connect_error(&self.address, io::Error::new(source.kind(), format!("mapped to {mapped}: {source}"))),
+            None => connect_error(&self.address, source),
+        }
+    }
+}
+
+/// Connects to one IP address of a broker or of the proxy, and negotiates API versions.
 ///
 /// Negotiation is part of the attempt, because a stalled process or a server of another protocol also accepts TCP connections.
 async fn handshake(
     candidate: SocketAddr,
-    address: String,
+    route: Arc<Route>,
     config: Arc<ClientConfig>,
     diagnostics: Diagnostics,
 ) -> Result<Connection, ClientError> {
-    let failed = |source| connect_error(&address, source);
+    let address = route.address.as_str();
+    let failed = |source| connect_error(address, source);
     let expired = |what| failed(timed_out(what, config.connect_timeout));
-    let stream = timeout(config.connect_timeout, dial(candidate)).await.map_err(|_| expired("no response"))?.map_err(failed)?;
+    let dialed =
+        timeout(config.connect_timeout, dial(candidate)).await.unwrap_or_else(|_| Err(timed_out("no response", config.connect_timeout)));
+    let mut stream = dialed.map_err(|source| route.first_hop_error(source))?;
     set_socket_options(&stream, &config).map_err(failed)?;
+    if let Some(proxy) = &route.proxy {
+        stream = proxy.tunnel(stream, route.target(), config.connect_timeout).await.map_err(failed)?;
+    }
     let mut connection = if config.security.tls {
-        let secured = timeout(config.connect_timeout, security::connect_tls(stream, &address, &config.security)).await;
+        let secured = timeout(config.connect_timeout, security::connect_tls(stream, address, &config.security)).await;
         let stream = secured.map_err(|_| expired("no TLS handshake"))?.map_err(failed)?;
-        Connection::start(stream, |stream| stream.get_ref().0.set_zero_linger(), &address, &config, diagnostics)
+        Connection::start(stream, |stream| stream.get_ref().0.set_zero_linger(), address, &config, diagnostics)
     } else {
-        Connection::start(stream, TcpStream::set_zero_linger, &address, &config, diagnostics)
+        Connection::start(stream, TcpStream::set_zero_linger, address, &config, diagnostics)
     };
     match timeout(config.connect_timeout, connection.negotiate_versions()).await {
         Ok(Err(ClientError::Timeout { .. })) | Err(_) => Err(expired("connected, but no response")),

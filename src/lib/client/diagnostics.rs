@@ -8,14 +8,15 @@ use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
 
 use super::lock;
 use super::security::CaUsedAsEndEntity;
+use super::socks::ProxyError;
 
 /// Brokers can advertise any number of addresses over time.
 const SERVERS_MAX: usize = 1024;
 
 /// Records the cause of each server's latest failure, so that an application can suggest a fix without parsing error messages.
 ///
-/// Pass it to [`Client::connect_with`](super::Client::connect_with). After an error, look up the server that the error names. Clones share
-/// their records, and several clients can use one instance.
+/// It is part of [`ConnectOptions`](super::ConnectOptions). After an error, look up the server that the error names. Clones share their
+/// records, and several clients can use one instance.
 #[derive(Clone, Debug, Default)]
 pub struct Diagnostics(Arc<Mutex<BTreeMap<String, Failures>>>);
 
@@ -47,6 +48,12 @@ pub enum ConnectFailure {
     TlsAlert,
     /// The truststore for the OAuth token endpoint cannot be loaded.
     TrustStore,
+    /// The SOCKS5 proxy cannot be reached or used.
+    Proxy,
+    /// The SOCKS5 proxy cannot reach the server.
+    ProxyTarget,
+    /// The address that `address.map` gives for the server cannot be reached.
+    MappedAddress,
 }
 
 /// Why the client rejected a server's certificate.
@@ -77,6 +84,12 @@ pub enum AuthFailure {
     Token,
     /// The broker rejected the username or password.
     Credentials,
+    /// `sasl.password.command` failed.
+    Command,
+    /// No valid AWS credentials were found.
+    AwsCredentials,
+    /// The broker rejected the signed IAM request.
+    AwsIam,
 }
 
 impl Diagnostics {
@@ -89,7 +102,7 @@ impl Diagnostics {
 
     /// Returns the cause of the latest failed authentication to `server`, or `None` if it has no [`AuthFailure`].
     ///
-    /// `server` is the address in [`Login`](super::ClientError::Login).
+    /// `server` is the address in [`Login`](super::ClientError::Login), or the source in [`NoToken`](super::ClientError::NoToken).
     pub fn auth_failure(&self, server: &str) -> Option<AuthFailure> {
         lock(&self.0).get(server)?.auth
     }
@@ -115,6 +128,9 @@ impl Diagnostics {
 impl ConnectFailure {
     /// Classifies a socket or TLS error. The meaning of an unexpected EOF depends on the phase, so callers classify that.
     pub(crate) fn from_io(error: &io::Error) -> Option<ConnectFailure> {
+        if let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<ProxyError>()) {
+            return Some(error.cause);
+        }
         if error.kind() == io::ErrorKind::ConnectionReset {
             return Some(ConnectFailure::Reset);
         }
@@ -164,14 +180,14 @@ mod tests {
     use super::*;
     use crate::client::connector::Connector;
     use crate::client::fake::FakeBroker;
-    use crate::client::{ClientConfig, ErrorCode};
+    use crate::client::{ClientConfig, ConnectOptions, ErrorCode};
     use crate::wire::api::ApiKey;
 
     #[tokio::test]
     async fn the_latest_connection_failure_is_recorded() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("binds");
         let (address, diagnostics) = (listener.local_addr().expect("is bound").to_string(), Diagnostics::default());
-        let connector = Connector::new(diagnostics.clone());
+        let connector = Connector::new(ConnectOptions::new(diagnostics.clone()));
         let alert = |description: AlertDescription| vec![21, 3, 3, 0, 2, 2, u8::from(description)];
         for (tls, response, expected) in [
             (false, Vec::new(), Some(ConnectFailure::Closed)),
@@ -205,7 +221,7 @@ mod tests {
         .await;
         let (client, diagnostics) = (broker.sasl_client(), Diagnostics::default());
         let address = &client.config().bootstrap_servers[0];
-        assert!(Connector::new(diagnostics.clone()).connect(address, client.config()).await.is_err());
+        assert!(Connector::new(ConnectOptions::new(diagnostics.clone())).connect(address, client.config()).await.is_err());
         assert_eq!(diagnostics.auth_failure(address), Some(AuthFailure::Credentials));
     }
 }

@@ -56,12 +56,12 @@ pub enum ClientError {
         /// Why authentication failed.
         reason: String,
     },
-    /// An OAuth token could not be obtained. Retriable.
-    #[error("cannot get an OAuth token from {from}: {reason}")]
+    /// An OAuth token, a password or AWS credentials could not be obtained. Retriable.
+    #[error("cannot get credentials from {from}: {reason}")]
     NoToken {
-        /// The token's source: an endpoint URL, a file URL or a property name.
+        /// The source: an endpoint URL, a file, a command or a property name.
         from: String,
-        /// Why the token could not be obtained.
+        /// Why the credentials could not be obtained.
         reason: String,
     },
     /// An operation timed out.

@@ -9,7 +9,8 @@
 //! | Read records as a queue (KIP-932) | [`ShareConsumer`] |
 //! | Manage topics, configs, groups, ACLs and the cluster | [`Admin`] |
 //!
-//! [`ClientConfig::set`] takes Kafka's property names, which [`PROPERTIES`] lists. The client needs a Tokio runtime.
+//! [`ClientConfig::set`] takes Kafka's property names, which [`PROPERTIES`] lists. [`ConnectOptions`] adds proxies, address maps,
+//! password commands and MSK IAM. The client needs a Tokio runtime.
 //!
 //! Calls retry transient failures such as a leader change until `default.api.timeout.ms`, and then return a [`ClientError`]. A change that
 //! may have been applied despite the error fails with [`ClientError::Unsure`].
@@ -118,9 +119,10 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
+mod address_map;
 mod admin;
 mod backoff;
-mod blocking;
+pub(crate) mod blocking;
 mod compat;
 mod concurrent;
 mod config;
@@ -135,14 +137,16 @@ mod fake;
 pub(crate) mod http;
 mod internal_topics;
 mod metadata;
+mod options;
 pub mod peer;
 mod pool;
 mod producer;
 mod properties;
 mod request;
 mod retry;
-mod sasl;
+pub(crate) mod sasl;
 pub(crate) mod security;
+mod socks;
 mod unresponsive;
 
 pub use crate::access::{
@@ -173,6 +177,7 @@ pub use diagnostics::{AuthFailure, CertificateProblem, ConnectFailure, Diagnosti
 pub use error::{ClientError, ConfigError, FailedAttempt};
 pub use internal_topics::{GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, TRANSACTIONS_TOPIC};
 pub use metadata::{BrokerInfo, Cluster, PartitionInfo, TopicInfo, Topics};
+pub use options::{CONNECT_PROPERTIES, ConnectOptions, ConnectProperty, login_module_properties};
 pub use producer::{DeliveryReport, NO_TIMESTAMP, NewRecord, Producer, PushError, RecordMetadata, RetryStatus, TopicWriter};
 pub use properties::{PROPERTIES, Property};
 pub use security::{KeyStore, LoginMechanism, OAuthConfig, SecurityConfig, StoreSource, TrustStore, oauth_module_properties};
@@ -232,6 +237,8 @@ struct Shared {
     rotation: AtomicUsize,
     /// The shortest time that opening and authenticating a connection has taken.
     fastest_connect: Mutex<Option<Duration>>,
+    /// The addresses that the client has connected to, the bootstrap address first.
+    reached: Mutex<Vec<String>>,
 }
 
 /// The future of a large async function. An unboxed one would be compiled again for each caller, and add to the size of its future.
@@ -249,12 +256,12 @@ impl Client {
     ///
     /// Durations in `config` are capped at about 49 days, and [`ProducerConfig::in_flight_max`] is clamped to 1 to 5.
     pub async fn connect(config: ClientConfig) -> Result<Client, ClientError> {
-        Client::connect_with(config, &Diagnostics::default()).await
+        Client::connect_with(config, &ConnectOptions::default()).await
     }
 
-    /// Like [`Client::connect`], and records the causes of this and all later connection failures in `diagnostics`.
-    pub async fn connect_with(config: ClientConfig, diagnostics: &Diagnostics) -> Result<Client, ClientError> {
-        let client = Client::with_diagnostics(config, diagnostics.clone());
+    /// Like [`Client::connect`], with `options` for this and all later connections.
+    pub async fn connect_with(config: ClientConfig, options: &ConnectOptions) -> Result<Client, ClientError> {
+        let client = Client::with_options(config, options.clone());
         client.metadata(Topics::None).await?;
         Ok(client)
     }
@@ -262,19 +269,20 @@ impl Client {
     /// Creates a client without connecting.
     #[cfg(test)]
     fn new(config: ClientConfig) -> Client {
-        Client::with_diagnostics(config, Diagnostics::default())
+        Client::with_options(config, ConnectOptions::default())
     }
 
-    fn with_diagnostics(config: ClientConfig, diagnostics: Diagnostics) -> Client {
+    fn with_options(config: ClientConfig, options: ConnectOptions) -> Client {
         let shared = Shared {
             config: config.clamped(),
-            connector: Connector::new(diagnostics),
+            connector: Connector::new(options),
             slots: Mutex::default(),
             cluster: RwLock::default(),
             coordinators: Mutex::default(),
             unresponsive: Mutex::default(),
             rotation: AtomicUsize::new(0),
             fastest_connect: Mutex::default(),
+            reached: Mutex::default(),
         };
         Client { shared: Arc::new(shared), unreachable_timeout: UNREACHABLE_TIMEOUT }
     }
@@ -392,6 +400,7 @@ impl Client {
             let response = self.request(Target::Any, &request).send().await?;
             ClientError::check(|| "Metadata".to_owned(), response.error_code, None)?;
             let answer = Arc::new(Cluster::from_wire(response));
+            self.shared.connector.options().address_map.check(&answer)?;
             self.update_cluster(|cluster| cluster.merge(&answer, matches!(topics, Topics::All)));
             Ok(answer)
         })

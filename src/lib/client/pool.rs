@@ -9,8 +9,11 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use super::connector::ATTEMPT_DELAY;
-use super::{Boxed, Client, ClientError, Connection, Shared, backoff, lock, with_port};
+use super::{Boxed, Client, ClientError, ConnectFailure, Connection, Shared, backoff, lock, with_port};
 use crate::types::{BrokerId, OrderBy as _};
+
+/// Brokers can advertise any number of addresses over time.
+const REACHED_MAX: usize = 256;
 
 /// The server at the other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,12 +51,14 @@ struct SlotState {
 impl Client {
     /// Returns the pooled connection to a broker, and opens it if necessary.
     pub(crate) fn connection_to(&self, broker: BrokerId, class: ConnectionClass) -> Boxed<'_, Arc<Connection>> {
-        self.pooled_connection(Endpoint::Broker(broker), class)
+        Box::pin(
+            async move { self.pooled_connection(Endpoint::Broker(broker), class).await.map_err(|error| self.suggest_address_map(error)) },
+        )
     }
 
     /// Like [`Client::connection_to`], for a connection that the caller keeps in `slot` instead of the pool.
     pub(super) async fn dedicated_connection(&self, slot: &ConnectionSlot, broker: BrokerId) -> Result<Arc<Connection>, ClientError> {
-        slot.connection(self.advertised_address(broker)?, &self.shared).await
+        slot.connection(self.advertised_address(broker)?, &self.shared).await.map_err(|error| self.suggest_address_map(error))
     }
 
     /// Opens a new connection to a broker, outside the pool and without backoff.
@@ -123,13 +128,37 @@ impl Client {
                 break;
             }
         }
-        result
+        result.map_err(|error| self.suggest_address_map(error))
+    }
+
+    /// Adds an address map to the error of an advertised address, if one may help. It cannot if TLS failed or the proxy is down.
+    fn suggest_address_map(&self, error: ClientError) -> ClientError {
+        let ClientError::Connect { address, source } = &error else { return error };
+        let (options, cluster) = (self.shared.connector.options(), self.cluster());
+        let is_unreachable =
+            matches!(options.diagnostics.connect_failure(address), None | Some(ConnectFailure::DnsTimeout | ConnectFailure::ProxyTarget));
+        let suggestion = options.address_map.suggest(address, &cluster, &lock(&self.shared.reached));
+        match suggestion.filter(|_| is_unreachable) {
+            Some(text) => {
+                ClientError::Connect { address: address.clone(), source: io::Error::new(source.kind(), format!("{source}; {text}")) }
+            }
+            None => error,
+        }
     }
 
     /// Returns the total quota throttle time (KIP-219) of the most throttled connection, including time that has not elapsed yet.
     pub fn throttled(&self) -> Duration {
         let throttled = |slot: &Arc<ConnectionSlot>| Some(slot.0.try_lock().ok()?.connection.as_ref()?.throttled());
         lock(&self.shared.slots).values().filter_map(throttled).max().unwrap_or_default()
+    }
+}
+
+impl Shared {
+    fn record_reached(&self, address: &str) {
+        let mut reached = lock(&self.reached);
+        if reached.len() < REACHED_MAX && !reached.iter().any(|known| known == address) {
+            reached.push(address.to_owned());
+        }
     }
 }
 
@@ -153,6 +182,7 @@ impl ConnectionSlot {
         let (config, started) = (&client.config, Instant::now());
         match client.connector.connect(&address, config).await {
             Ok(connection) => {
+                client.record_reached(&address);
                 let mut fastest = lock(&client.fastest_connect);
                 *fastest = fastest.iter().copied().chain([started.elapsed()]).min();
                 let connection = Arc::new(connection);

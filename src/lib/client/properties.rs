@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use super::config::{Acks, Assignor, ClientConfig, Codec, GroupProtocol, Isolation, OffsetReset, Partitioner};
 use super::error::ConfigError;
+use super::options::login_module_properties;
+use super::sasl::MSK_IAM;
 use super::security::{LoginMechanism, StoreSource, oauth_module_properties};
 use crate::access::Password;
 use crate::config::items;
@@ -34,6 +36,8 @@ impl Property {
 
 impl ClientConfig {
     /// Sets a property by its Kafka name; [`PROPERTIES`] lists them. On error, the configuration is unchanged.
+    ///
+    /// Proxies, address maps, password commands and MSK IAM need [`ConnectOptions::set`](super::ConnectOptions::set).
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
         let Some(property) = PROPERTIES.iter().find(|property| property.key == key) else {
             return Err(ConfigError::Unknown { key: key.to_owned(), near: nearest(key) });
@@ -45,10 +49,12 @@ impl ClientConfig {
         let fits = property.expects != NAME || text.len() <= limits::TEXT_BYTES_MAX;
         // The error must not reveal a private key given instead of a path, or a URL with a password.
         let is_shown = fits && !property.is_secret() && !value.contains("-BEGIN ") && !value.contains('@');
+        let needs_options = text == MSK_IAM || (text.contains("IAMLoginModule") && login_module_properties(text).is_some());
         fits.then(|| (property.apply)(&mut changed, text)).flatten().ok_or_else(|| ConfigError::BadValue {
             key: property.key,
             value: if is_shown { value } else { "…" }.to_owned(),
-            expected: property.expects.to_owned(),
+            expected: if needs_options { "a value other than MSK IAM, which needs ConnectOptions::set" } else { property.expects }
+                .to_owned(),
         })?;
         *self = changed;
         Ok(())
@@ -60,7 +66,7 @@ const BYTES: &str = "bytes, 1 to 2147483647";
 const NAME: &str = "a name of up to 32767 bytes";
 const PASSWORD: &str = "a password";
 const BOOLEAN: &str = "true or false";
-const MECHANISMS: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";
+const MECHANISMS: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM";
 const FILE: &str = "a PEM, PKCS #12 or JKS file";
 const FILES: &str = "a PEM, PKCS #12 or JKS file, or a directory of PEM files";
 const KEY_FILE: &str = "a PEM file";
@@ -230,7 +236,7 @@ pub const PROPERTIES: &[Property] = &[
     Property { key: "retry.backoff.ms", expects: MS, apply: |c, v| put(&mut c.retry_backoff, ms(v)) },
     Property {
         key: "sasl.jaas.config",
-        expects: "a login module with username=\"…\" and password=\"…\", or an OAuthBearerLoginModule",
+        expects: "a login module with username=\"…\" and password=\"…\", an OAuthBearerLoginModule or an IAMLoginModule",
         apply: |c, v| match oauth_module_properties(v) {
             Some(properties) => properties.iter().try_for_each(|(key, value)| c.set(key, value).ok()),
             None => c.security.set_jaas(v),
@@ -310,12 +316,12 @@ pub const PROPERTIES: &[Property] = &[
 
 /// Stores a parsed value, or returns `None` if parsing failed. For an optional field `T` is itself an `Option`, so parsers such as
 /// [`password`] return `Some(None)` to unset it.
-fn put<T>(field: &mut T, value: Option<T>) -> Option<()> {
+pub(super) fn put<T>(field: &mut T, value: Option<T>) -> Option<()> {
     *field = value?;
     Some(())
 }
 
-fn ms(text: &str) -> Option<Duration> {
+pub(super) fn ms(text: &str) -> Option<Duration> {
     text.parse::<u32>().ok().map(|ms| Duration::from_millis(u64::from(ms)))
 }
 
@@ -351,7 +357,7 @@ fn client_secret(config: &mut ClientConfig, text: &str) -> Option<()> {
     put(&mut config.security.oauth.client_secret, Some(Password::new(text)))
 }
 
-fn boolean(text: &str) -> Option<bool> {
+pub(super) fn boolean(text: &str) -> Option<bool> {
     text.parse().ok()
 }
 

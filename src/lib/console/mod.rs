@@ -25,7 +25,7 @@ use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
-use crate::client::{Client, ClientConfig, ClientError, OffsetReset};
+use crate::client::{Client, ClientConfig, ClientError, ConnectOptions, OffsetReset};
 use crate::cluster::Home;
 use crate::http::ServerTls;
 use crate::registry::RegistryClient;
@@ -43,6 +43,8 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct ConsoleConfig {
     /// The client config. Its timeouts bound how long a page waits for the brokers.
     pub client: ClientConfig,
+    /// The options of every connection to the brokers.
+    pub options: ConnectOptions,
     /// The schema registry.
     pub registry: Option<RegistryClient>,
     /// The local cluster that the brokers belong to.
@@ -126,13 +128,16 @@ impl Console {
     async fn client(&self) -> Result<&Client, ClientError> {
         match self.client.get() {
             Some(client) => Ok(client),
-            None => Client::connect(self.config.client.clone()).await.map(|client| self.client.get_or_init(|| client)),
+            None => Client::connect_with(self.config.client.clone(), &self.config.options)
+                .await
+                .map(|client| self.client.get_or_init(|| client)),
         }
     }
 
     /// Connects a client for one scan or change. Its requests cannot delay pages, and they end when it is dropped.
     fn dedicated_client(&self) -> BoxFuture<'static, Result<Client, ClientError>> {
-        Box::pin(Client::connect(self.operation_config()))
+        let (config, options) = (self.operation_config(), self.config.options.clone());
+        Box::pin(async move { Client::connect_with(config, &options).await })
     }
 
     /// Returns the client config for a scan or change.

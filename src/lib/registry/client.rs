@@ -7,11 +7,11 @@ use std::time::Duration;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-use super::config::RegistryConfig;
+use super::config::{Authorizer, RegistryConfig};
 use super::model::{CONTENT_TYPE, DEFAULT_CONTEXT, Guid, SchemaText, SubjectVersion, Version, integer, qualify, split_context, string};
 use super::references;
-use crate::client::ConnectFailure;
-use crate::client::http::{HttpBody, HttpClient, HttpPolicy, HttpResponse, Method};
+use crate::client::http::{HttpBody, HttpClient, HttpPolicy, HttpRequest, HttpResponse, Method};
+use crate::client::{ConnectFailure, Password};
 use crate::schema::Schema;
 use crate::types::visible;
 
@@ -35,6 +35,16 @@ pub enum RegistryError {
         /// The network or TLS error.
         reason: String,
         /// The typed cause, if it is a known one.
+        cause: Option<ConnectFailure>,
+    },
+    /// The token endpoint or the password command supplied no credentials.
+    #[error("cannot authenticate to the schema registry at {url}: {reason}")]
+    NoCredentials {
+        /// The registry.
+        url: String,
+        /// Why there are no credentials.
+        reason: String,
+        /// The typed cause, if the token endpoint is unreachable for a known one.
         cause: Option<ConnectFailure>,
     },
     /// The registry responded with an error.
@@ -79,6 +89,7 @@ pub struct RegistryClient(Arc<Shared>);
 struct Shared {
     config: RegistryConfig,
     http: HttpClient,
+    authorizer: Option<Authorizer>,
     /// Schemas by the path of their id or GUID, with the subject as a query. Versions are not cached, because a hard delete frees their
     /// numbers.
     cache: Mutex<HashMap<String, SchemaText>>,
@@ -87,9 +98,11 @@ struct Shared {
 impl RegistryClient {
     /// Loads the TLS files, if any. Does not connect.
     pub fn new(config: RegistryConfig) -> Result<RegistryClient> {
-        let http = HttpClient::new(config.endpoints(), &config.tls.security, HTTP_POLICY)
+        let http = HttpClient::with_proxy(config.endpoints(), &config.client.security, HTTP_POLICY, config.options.proxy.as_ref())
             .map_err(|error| RegistryError::unreachable(config.url(), &error))?;
-        Ok(RegistryClient(Arc::new(Shared { config, http, cache: Mutex::default() })))
+        let authorizer =
+            config.authorizer().map_err(|reason| RegistryError::NoCredentials { url: config.url().to_owned(), reason, cause: None })?;
+        Ok(RegistryClient(Arc::new(Shared { config, http, authorizer, cache: Mutex::default() })))
     }
 
     /// See [`RegistryConfig::url`].
@@ -286,8 +299,25 @@ impl RegistryClient {
 
     fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
         let text = body.map(Value::to_string);
-        let response = self.0.http.send(&method, path, text.as_deref().map(|text| HttpBody { content_type: CONTENT_TYPE, text }));
-        self.decode(&response.map_err(|error| RegistryError::unreachable(self.url(), &error))?)
+        let body = text.as_deref().map(|text| HttpBody { content_type: CONTENT_TYPE, text });
+        let send = |authorization: Option<&Password>| {
+            let response = self.0.http.send_request(HttpRequest { method: &method, path, body, authorization });
+            response.map_err(|error| RegistryError::unreachable(self.url(), &error))
+        };
+        let Some(authorizer) = &self.0.authorizer else { return self.decode(&send(None)?) };
+        let authorize = || {
+            authorizer.header().map_err(|error| RegistryError::NoCredentials {
+                url: self.url().to_owned(),
+                reason: error.to_string(),
+                cause: authorizer.connect_failure(),
+            })
+        };
+        let (header, secret) = authorize()?;
+        let mut response = send(Some(&header))?;
+        if response.status.as_u16() == 401 && secret.invalidate() {
+            response = send(Some(&authorize()?.0))?;
+        }
+        self.decode(&response)
     }
 
     fn decode(&self, response: &HttpResponse) -> Result<Value> {

@@ -8,13 +8,20 @@ use percent_encoding::percent_decode_str;
 use ureq::http::Uri;
 
 use super::model::CONTENT_TYPE;
+use crate::client::blocking::block_on;
 use crate::client::http::HttpEndpoint;
-use crate::client::{ClientConfig, ConfigError, PROPERTIES, Password, Property};
+use crate::client::sasl::{CredentialProvider, Secret};
+use crate::client::{
+    ClientConfig, ClientError, ConfigError, ConnectFailure, ConnectOptions, ConnectProperty, OAuthConfig, PROPERTIES, Password, Property,
+    SecurityConfig,
+};
 
 /// The property with the registry's URLs.
 pub const URL_PROPERTY: &str = "schema.registry.url";
 /// The property with `USER:PASSWORD` for basic authentication.
 pub const USER_INFO_PROPERTY: &str = "basic.auth.user.info";
+/// The property with the token endpoint for OAuth client credentials.
+pub const ISSUER_PROPERTY: &str = "bearer.auth.issuer.endpoint.url";
 /// Required before a TLS property, and optional before an authentication property.
 const PREFIX: &str = "schema.registry.";
 const AUTHORIZATION: &str = "authorization";
@@ -32,7 +39,13 @@ const ROWS: &[Row] = &[
         expects: "USER_INFO, URL or SASL_INHERIT",
         is_secret: false,
         apply: |config, value| {
-            ["USER_INFO", "URL", "SASL_INHERIT"].contains(&value).then(|| config.inherits_sasl = value == "SASL_INHERIT")
+            config.inherits.take_if(|scheme| *scheme == Scheme::Basic);
+            match value {
+                "SASL_INHERIT" => config.inherits = Some(Scheme::Basic),
+                "USER_INFO" | "URL" => (),
+                _ => return None,
+            }
+            Some(())
         },
     },
     Row {
@@ -42,10 +55,22 @@ const ROWS: &[Row] = &[
         apply: RegistryConfig::set_user_info,
     },
     Row {
-        key: "bearer.auth.credentials.source",
-        expects: "STATIC_TOKEN",
+        key: "bearer.auth.client.id",
+        expects: "an OAuth client id for the schema registry",
         is_secret: false,
-        apply: |_, value| (value == "STATIC_TOKEN").then_some(()),
+        apply: |config, value| config.client.set("sasl.oauthbearer.client.id", value).ok(),
+    },
+    Row {
+        key: "bearer.auth.client.secret",
+        expects: "an OAuth client secret for the schema registry",
+        is_secret: true,
+        apply: |config, value| config.client.set("sasl.oauthbearer.client.secret", value).ok(),
+    },
+    Row {
+        key: "bearer.auth.credentials.source",
+        expects: "STATIC_TOKEN, OAUTHBEARER or SASL_OAUTHBEARER_INHERIT",
+        is_secret: false,
+        apply: RegistryConfig::set_bearer_source,
     },
     Row {
         key: "bearer.auth.identity.pool.id",
@@ -54,10 +79,24 @@ const ROWS: &[Row] = &[
         apply: |config, value| config.set_header("confluent-identity-pool-id", "", value),
     },
     Row {
+        key: ISSUER_PROPERTY,
+        expects: "the token endpoint: an https:// or http:// URL without credentials, or file:/… for a token file",
+        is_secret: false,
+        apply: |config, value| {
+            config.client.set("sasl.oauthbearer.token.endpoint.url", value).ok().map(|()| config.use_oauth(!value.is_empty()))
+        },
+    },
+    Row {
         key: "bearer.auth.logical.cluster",
         expects: "a Confluent Cloud registry id",
         is_secret: false,
         apply: |config, value| config.set_header("target-sr-cluster", "", value),
+    },
+    Row {
+        key: "bearer.auth.scope",
+        expects: "the OAuth scope for the schema registry",
+        is_secret: false,
+        apply: |config, value| config.client.set("sasl.oauthbearer.scope", value).ok(),
     },
     Row {
         key: "bearer.auth.token",
@@ -92,7 +131,9 @@ impl RegistryProperty {
             is_secret: property.is_secret(),
             is_file: property.is_file(),
         };
-        ROWS.iter().map(own).chain(PROPERTIES.iter().filter(|property| property.key.contains("ssl.")).map(tls))
+        ROWS.iter()
+            .map(own)
+            .chain(PROPERTIES.iter().filter(|property| property.key.contains("ssl.") || property.key.starts_with("https.")).map(tls))
     }
 
     /// Looks up a property by either of its spellings.
@@ -105,13 +146,55 @@ impl RegistryProperty {
 #[derive(Clone, Debug, Default)]
 pub struct RegistryConfig {
     url: String,
-    inherits_sasl: bool,
+    /// Whether to request tokens with the `bearer.auth.*` client credentials.
+    uses_oauth: bool,
+    /// How to send the SASL credentials of the brokers, if the properties ask for that.
+    inherits: Option<Scheme>,
+    inherited: Option<(Scheme, SecurityConfig, ConnectOptions)>,
     /// Sent to every URL.
     headers: BTreeMap<&'static str, Password>,
     /// The authorization header of each URL that contained credentials.
     url_credentials: BTreeMap<String, Password>,
-    /// Only its TLS properties are used.
-    pub(super) tls: ClientConfig,
+    /// Only its TLS and OAuth properties are used.
+    pub(super) client: ClientConfig,
+    /// Only its proxy is used.
+    pub(super) options: ConnectOptions,
+}
+
+/// An HTTP authentication scheme.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scheme {
+    Basic,
+    Bearer,
+}
+
+/// Supplies an authorization header that can change between requests.
+#[derive(Debug)]
+pub(super) struct Authorizer {
+    scheme: Scheme,
+    security: SecurityConfig,
+    provider: CredentialProvider,
+}
+
+impl Authorizer {
+    /// Returns the header, and the secret in it. Blocks while a token endpoint or a command supplies a new one.
+    pub fn header(&self) -> Result<(Password, Secret), ClientError> {
+        Ok(match self.scheme {
+            Scheme::Basic => {
+                let password = block_on(self.provider.password(&self.security))?;
+                (basic_auth(&self.security.username, password.text.reveal()), password)
+            }
+            Scheme::Bearer => {
+                let token = block_on(self.provider.token(&self.security))?;
+                (Password::new(format!("Bearer {}", token.text.reveal().trim())), token)
+            }
+        })
+    }
+
+    /// Returns the cause of the last failed connection to the token endpoint.
+    pub fn connect_failure(&self) -> Option<ConnectFailure> {
+        self.provider.options.diagnostics.connect_failure(self.security.oauth.endpoint.as_ref()?)
+    }
 }
 
 impl RegistryConfig {
@@ -125,7 +208,9 @@ impl RegistryConfig {
     /// Sets a [`RegistryProperty`]. The credentials that are set last are used.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
         let property = RegistryProperty::find(key).ok_or_else(|| ConfigError::Unknown { key: key.to_owned(), near: None })?;
-        let Some(row) = ROWS.iter().find(|row| row.key == property.key) else { return self.tls.set(key.trim_start_matches(PREFIX), value) };
+        let Some(row) = ROWS.iter().find(|row| row.key == property.key) else {
+            return self.client.set(key.trim_start_matches(PREFIX), value);
+        };
         let shown = if row.is_secret || value.contains(['@', '=']) { "…" } else { value };
         (row.apply)(self, value.trim()).ok_or_else(|| ConfigError::BadValue {
             key: row.key,
@@ -142,13 +227,32 @@ impl RegistryConfig {
     /// Whether requests carry a password, a token or a client certificate.
     pub fn has_credentials(&self) -> bool {
         self.headers.contains_key(AUTHORIZATION)
+            || self.uses_oauth
+            || self.inherited.is_some()
             || self.url.split(',').any(|url| self.url_credentials.contains_key(url))
-            || self.tls.security.own.source.is_some()
+            || self.client.security.own.source.is_some()
     }
 
-    /// Whether the caller should pass its SASL credentials to [`RegistryConfig::set_basic_auth`].
+    /// Sends all requests through the SOCKS5 proxy at `url`, or through none if it is empty.
+    pub fn set_proxy(&mut self, url: &str) -> Result<(), ConfigError> {
+        self.options.set(&mut self.client, ConnectProperty::PROXY, url)
+    }
+
+    /// Whether the caller should pass its SASL configuration to [`RegistryConfig::inherit_sasl`].
     pub fn inherits_sasl(&self) -> bool {
-        self.inherits_sasl
+        match self.inherits {
+            Some(Scheme::Basic) => true,
+            // The registry's own token endpoint takes precedence.
+            Some(Scheme::Bearer) => self.client.security.oauth.endpoint.is_none(),
+            None => false,
+        }
+    }
+
+    /// Uses the credentials of a Kafka client: its token for `SASL_OAUTHBEARER_INHERIT`, and otherwise its user and password.
+    pub fn inherit_sasl(&mut self, security: SecurityConfig, options: ConnectOptions) {
+        let scheme = self.inherits.unwrap_or(Scheme::Basic);
+        self.url_credentials.clear();
+        self.inherited = Some((scheme, security, options));
     }
 
     /// Uses basic authentication.
@@ -156,10 +260,39 @@ impl RegistryConfig {
         self.insert_header(AUTHORIZATION, basic_auth(user, password));
     }
 
+    /// Returns the source of the authorization header, unless that is fixed.
+    pub(super) fn authorizer(&self) -> Result<Option<Authorizer>, String> {
+        let own = &self.client.security;
+        let (scheme, mut security, options) = match &self.inherited {
+            Some(inherited) => inherited.clone(),
+            None if self.uses_oauth => {
+                let OAuthConfig { endpoint, client_id, client_secret, .. } = &own.oauth;
+                let has_client = !client_id.is_empty() && !client_secret.reveal().is_empty();
+                if !endpoint.as_ref().is_some_and(|url| has_client || url.starts_with("file:")) {
+                    return Err(format!("OAuth needs {ISSUER_PROPERTY}, bearer.auth.client.id and bearer.auth.client.secret"));
+                }
+                let mut security = own.clone();
+                // As in Confluent's client, the registry's truststore also verifies the token endpoint.
+                if security.oauth.trusted.source.is_none() {
+                    security.oauth.trusted = own.trusted.clone();
+                }
+                (Scheme::Bearer, security, self.options.clone())
+            }
+            None => return Ok(None),
+        };
+        if !own.oauth.scope.is_empty() {
+            security.oauth.scope.clone_from(&own.oauth.scope);
+        }
+        Ok(Some(Authorizer { scheme, security, provider: CredentialProvider::new(options) }))
+    }
+
     /// Returns each URL with its request headers.
     pub(super) fn endpoints(&self) -> Vec<HttpEndpoint> {
         let endpoint = |url: &str| {
             let mut headers = self.headers.clone();
+            if self.uses_oauth || self.inherited.is_some() {
+                headers.remove(AUTHORIZATION);
+            }
             headers.insert("accept", Password::new(format!("{CONTENT_TYPE}, application/json")));
             headers.extend(self.url_credentials.get(url).map(|credentials| (AUTHORIZATION, credentials.clone())));
             HttpEndpoint { url: url.to_owned(), headers: headers.into_iter().collect() }
@@ -170,8 +303,26 @@ impl RegistryConfig {
     fn insert_header(&mut self, name: &'static str, value: Password) {
         if name == AUTHORIZATION {
             self.url_credentials.clear();
+            self.use_oauth(false);
         }
         self.headers.insert(name, value);
+    }
+
+    /// Selects or deselects OAuth. Either replaces the credentials that were set before.
+    fn use_oauth(&mut self, is_used: bool) {
+        (self.uses_oauth, self.inherited) = (is_used, None);
+        self.inherits.take_if(|scheme| *scheme == Scheme::Bearer);
+        if is_used {
+            self.url_credentials.clear();
+        }
+    }
+
+    fn set_bearer_source(&mut self, value: &str) -> Option<()> {
+        ["STATIC_TOKEN", "OAUTHBEARER", "SASL_OAUTHBEARER_INHERIT"].contains(&value).then(|| self.use_oauth(value != "STATIC_TOKEN"))?;
+        if value == "SASL_OAUTHBEARER_INHERIT" {
+            self.inherits = Some(Scheme::Bearer);
+        }
+        Some(())
     }
 
     fn set_user_info(&mut self, value: &str) -> Option<()> {

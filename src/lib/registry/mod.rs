@@ -9,6 +9,6 @@ mod server;
 
 pub use crate::http::ServerTls;
 pub use client::{RegistryClient, RegistryError};
-pub use config::{RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY};
+pub use config::{ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY};
 pub use model::{COMPATIBILITY_LEVELS, Guid, Reference, SchemaText, SubjectVersion, Version, relative_to};
 pub use server::{RegistryServer, RegistryServerConfig, RegistryStartError};

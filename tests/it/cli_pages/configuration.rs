@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use klog::client::PROPERTIES;
+use klog::client::{CONNECT_PROPERTIES, PROPERTIES};
 use klog::config::{BrokerConfig, Key, Rule, Scope, Settings, keys};
 use klog::registry::RegistryProperty;
 
@@ -35,6 +35,7 @@ fn tables() -> String {
     }
     text.push_str(&heading("Client properties", &["Property", "Values"]));
     text.extend(PROPERTIES.iter().map(|property| row(&[code(property.key), escape(property.expects)])));
+    text.extend(CONNECT_PROPERTIES.iter().map(|property| row(&[code(property.key), escape(property.expects)])));
     text.extend(RegistryProperty::all().map(|property| row(&[code(&property.key), escape(property.expects)])));
     text
 }

@@ -19,7 +19,7 @@ use crate::context::Context;
 const SHELLS: &[(&str, Shell)] = &[("bash", Shell::Bash), ("zsh", Shell::Zsh), ("fish", Shell::Fish)];
 
 /// The flags that are passed on to the subcommand that lists the names.
-const CONNECTION_FLAGS: [&str; 4] = ["brokers", "property", "properties", "profile"];
+const CONNECTION_FLAGS: [&str; 7] = ["brokers", "property", "properties", "profile", "proxy", "address-map", "password-command"];
 
 /// A short timeout, because the shell blocks during the lookup.
 const TIMEOUT_PROPERTY: &str = "default.api.timeout.ms=3000";

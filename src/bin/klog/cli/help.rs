@@ -7,8 +7,8 @@ use super::global_args;
 use crate::command::{Subcommand, value_name};
 
 /// What `-h` prints instead of one line for each global option.
-const GLOBALS_SUMMARY: &str = "Connection: -b BROKERS, -X PROPERTY=VALUE, -F PROPERTIES_FILE, --profile NAME\n\
-                               Output:     --json, --no-headers, -q (quiet), -v (verbose)";
+const GLOBALS_SUMMARY: &str = "Global:     -b BROKERS, -X KEY=VALUE, -F FILE, --profile NAME, --proxy URL,\n            \
+                               --address-map, --password-command, --json, --no-headers, -q, -v";
 
 /// Returns the parser for the whole command line.
 pub fn parser(root: &Subcommand) -> Command {

@@ -10,6 +10,9 @@ use crate::error::Failure;
 /// The flags whose values may start with `=`.
 const DELIMITERS: [&str; 2] = ["key-delimiter", "delimiter"];
 
+/// The ids of the global flags that can be repeated.
+const REPEATABLE: [&str; 2] = ["property", "address_map"];
+
 /// Positional arguments that are flags in other tools, and in `produce` and `consume`.
 const NAMES: [(&str, &str); 2] = [("topic", "-t"), ("group", "-g")];
 
@@ -18,7 +21,8 @@ pub(super) fn normalize(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsS
     let (mut command, mut words) = (root, words.into_iter().peekable());
     let mut command_name = root.get_name().to_owned();
     let mut normalized = Vec::from_iter(words.next());
-    // For a global flag, clap keeps only the values after the last subcommand that has any. So `-X` is repeated after each subcommand.
+    // For a global flag, clap keeps only the values after the last subcommand that has any. So the repeatable ones are repeated after
+    // each subcommand.
     let mut properties = Vec::new();
     while let Some(word) = words.next_if(|word| word != "--") {
         let text = word.to_str().unwrap_or_default();
@@ -34,8 +38,8 @@ pub(super) fn normalize(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsS
         // The flag whose value is the next word.
         let mut expects_value = None;
         let mut remember_property = |flag: &Arg, attached: Option<&str>, next: Option<&OsString>| {
-            let value = attached.map(OsString::from).or_else(|| next.cloned()).filter(|_| flag.get_id() == "property");
-            properties.extend(value.into_iter().flat_map(|value| ["-X".into(), value]));
+            let value = attached.map(OsString::from).or_else(|| next.cloned()).filter(|_| REPEATABLE.contains(&flag.get_id().as_str()));
+            properties.extend(value.into_iter().flat_map(|value| [format!("--{}", flag.get_long().unwrap_or_default()).into(), value]));
         };
         if name.is_some() && is_redundant_flag(command, flag_name)? {
             normalized.extend(attached.map(OsString::from).or_else(|| words.next()));

@@ -2,7 +2,6 @@
 
 use std::io::ErrorKind;
 
-use klog::cluster::Home;
 use klog::console::{ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, PublicUrl, TOKEN_VARIABLE, run_jq_worker};
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -13,7 +12,7 @@ use crate::command::Subcommand;
 use crate::context::Context;
 use crate::error::{Failure, hints};
 use crate::process::signals;
-use crate::session::{self, CommandProperties};
+use crate::session::{self, CommandProperties, SessionConfig};
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
 const MIN_TOKEN_LEN: usize = 16;
@@ -73,11 +72,12 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     if std::env::args_os().next().is_some_and(|name| name == JQ_WORKER_NAME) {
         return Ok(run_jq_worker()?);
     }
-    let client = session::config_with(ctx, CommandProperties { defaults: CLIENT_DEFAULTS, required: &[] })?.client;
+    let session = session::config_with(ctx, CommandProperties { defaults: CLIENT_DEFAULTS, required: &[] })?;
+    let (local, SessionConfig { client, options, .. }) = (session.local_cluster(), session);
     client.security.check_files()?;
     let registry = session::registry::find(ctx, args.registry.as_deref())?;
     let config = ConsoleConfig {
-        local: Home::serving(&client.bootstrap_servers),
+        local,
         read_only: args.read_only,
         tls: super::https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?,
         public_url: args.public_url.clone(),
@@ -87,6 +87,7 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
         // The URL on the command line may contain a password, so use the parsed one.
         registry_flags: hints::format_flag("--registry", args.registry.as_ref().and(registry.as_ref()).map(|registry| registry.url())),
         client,
+        options,
         registry,
     };
     crate::process::threads::check(WORKER_THREADS)?;

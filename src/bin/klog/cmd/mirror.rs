@@ -86,8 +86,8 @@ pub fn command() -> Subcommand {
              there; the records are appended after those that remain. If this happens during a run, the run stops and the next one \
              recovers. With --follow, only lost records stop the run.\n\n\
              Authentication:\n\
-             Use profile names for FROM and TO to give each cluster its own credentials and client properties. -X and --profile apply to \
-             both clusters.",
+             Use profile names for FROM and TO to give each cluster its own credentials and client properties. -X, --profile, --proxy, \
+             --address-map and --password-command apply to both clusters.",
         )
         .examples(&[
             ("klog mirror old:9092 new:9092 --groups '.*'", "Copy all topics and committed offsets, then exit"),

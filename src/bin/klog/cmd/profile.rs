@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::PROPERTIES;
+use klog::client::{CONNECT_PROPERTIES, ConnectOptions, ConnectProperty, PROPERTIES};
 use klog::registry::{RegistryConfig, RegistryProperty};
 use klog::types::CollectMap as _;
 use serde_json::json;
@@ -15,7 +15,7 @@ use crate::error::{self, Failure};
 use crate::output::Output;
 use crate::output::report::{Report, or_dash};
 use crate::session;
-use crate::session::client_file::{BOOTSTRAP_SERVERS, ClientFile, oauth_module, overrides};
+use crate::session::client_file::{BOOTSTRAP_SERVERS, ClientFile, login_module, overrides};
 use crate::session::profiles::Profiles;
 
 #[derive(clap::Args)]
@@ -77,7 +77,8 @@ fn set_command() -> Subcommand {
         .details(
             "The properties in the -F file are copied into the profile. If the file names different brokers, the profile's previous \
              properties are removed. Unsupported properties in the file are reported and ignored. The file's group.id, group.instance.id \
-             and enable.auto.commit are ignored too, because they belong to another application.",
+             and enable.auto.commit are ignored too, because they belong to another application.\n\n\
+             --proxy, --address-map and --password-command are saved as proxy.url, address.map and sasl.password.command.",
         )
         .examples(&[
             ("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "Create or update the profile 'prod'"),
@@ -134,6 +135,7 @@ fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
 fn is_secret(key: &str, value: &str) -> bool {
     match RegistryProperty::find(key) {
         Some(property) => property.is_secret || value.contains('@'),
+        None if let Some(property) = ConnectProperty::find(key) => property.is_secret() || value.contains('@'),
         None => PROPERTIES.iter().find(|property| property.key == key).is_none_or(|property| property.is_secret()),
     }
 }
@@ -141,7 +143,10 @@ fn is_secret(key: &str, value: &str) -> bool {
 fn properties(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(ctx.out, "properties", &["property", "takes"]);
     let registry_properties = RegistryProperty::all().map(|property| (property.key, property.expects));
-    for (key, expects) in PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects)).chain(registry_properties) {
+    let connect_properties = CONNECT_PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects));
+    for (key, expects) in
+        PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects)).chain(connect_properties).chain(registry_properties)
+    {
         report.add(vec![key.clone(), expects.to_owned()], json!({ "name": key, "takes": expects }));
     }
     report.finish()
@@ -154,7 +159,7 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut probe = session::parse_brokers(brokers.unwrap_or("localhost"), source.unwrap_or_default())?;
     ctx.connection.property.iter().try_for_each(|property| args::key_value(property).map(drop))?;
     let explicit =
-        ctx.connection.properties().flat_map(|(key, value)| oauth_module(key, value).unwrap_or_else(|| vec![(key, value.to_owned())]));
+        ctx.connection.properties().flat_map(|(key, value)| login_module(key, value).unwrap_or_else(|| vec![(key, value.to_owned())]));
     let mut properties = Vec::new();
     for (key, value) in client_file.properties.iter().map(|(key, value)| (key.as_str(), value.clone())).chain(explicit) {
         if let Some(property) = RegistryProperty::find(key) {
@@ -168,7 +173,7 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
             continue;
         }
         // Validate now, instead of in every command that uses the profile.
-        probe.set(key, &value)?;
+        ConnectOptions::default().set(&mut probe, key, &value)?;
         // Store absolute paths, because the profile is used from any directory.
         let is_file = PROPERTIES.iter().any(|property| property.key == key && property.is_file());
         let value = if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value };
@@ -210,13 +215,15 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
 fn insert_property(properties: &mut BTreeMap<String, String>, key: String, value: String) {
     const MODULE: &str = "sasl.jaas.config";
     properties.retain(|other, _| !overrides(&key, other));
-    // A stored login module always has a user name and password, because OAuth modules are expanded into properties.
+    // A stored login module always has a user name and password, because OAuth and IAM modules are expanded into properties.
     if key == MODULE {
-        properties.retain(|other, mechanism| !overrides("sasl.mechanism", other) || mechanism != "OAUTHBEARER");
+        properties.retain(|other, mechanism| {
+            !overrides("sasl.mechanism", other) || !["OAUTHBEARER", "AWS_MSK_IAM"].contains(&mechanism.as_str())
+        });
     } else if key == "sasl.username" && value.is_empty() {
         properties.remove(MODULE);
     }
-    if !(value.is_empty() && key.starts_with("sasl.")) {
+    if !(value.is_empty() && (key.starts_with("sasl.") || ConnectProperty::find(&key).is_some())) {
         properties.insert(key, value);
     }
 }

@@ -15,10 +15,7 @@ pub fn from_client(error: &ClientError, message: String) -> Failure {
             failed("unreachable").hint(Hint::NoBroker(tried.iter().map(|tried| tried.address.clone()).collect()))
         }
         // A bootstrap broker responded, so the address that failed is an advertised one.
-        ClientError::Connect { .. } => failed("unreachable").hint(
-            "the broker is down, or its advertised address is unreachable from here: check advertised.listeners \
-             or 'klog serve --advertise'",
-        ),
+        ClientError::Connect { address, .. } => failed("unreachable").hint(Hint::Unreachable(address.clone())),
         ClientError::Login { address, .. } => failed("login").hint(Hint::AuthFailed(address.clone())),
         ClientError::NoToken { from, .. } => failed("no_token").hint(Hint::NoToken(from.clone())),
         ClientError::Disconnected { .. } => failed("disconnected"),

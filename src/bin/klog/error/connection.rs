@@ -6,6 +6,8 @@ use klog::client::{AuthFailure, CertificateProblem, ConnectFailure};
 pub const NO_BROKER: &str =
     "start a broker with 'klog serve' or a local cluster with 'klog cluster up', or connect to other brokers with -b HOST:PORT";
 
+pub const PROXY_DOWN: &str = "start the proxy, for example with 'ssh -N -D PORT BASTION', or correct --proxy (proxy.url in a profile)";
+
 pub fn connect_hint(cause: ConnectFailure) -> Option<&'static str> {
     Some(match cause {
         // A listener that requires SASL closes the connection without an error response.
@@ -24,8 +26,22 @@ pub fn connect_hint(cause: ConnectFailure) -> Option<&'static str> {
             "the broker requires a trusted client certificate: set -X ssl.keystore.location=FILE, or \
              ssl.certificate.location and ssl.key.location"
         }
+        ConnectFailure::Proxy => PROXY_DOWN,
+        ConnectFailure::ProxyTarget => "check that the proxy's host can resolve and reach this address; ssh prints the reason",
+        ConnectFailure::MappedAddress => {
+            "start the tunnel or port forward to this broker, or correct --address-map (address.map in a profile)"
+        }
         _ => return None,
     })
+}
+
+/// Returns the hint for a broker that failed after a bootstrap broker had responded.
+pub fn advertised_hint(cause: Option<ConnectFailure>) -> &'static str {
+    let of_route =
+        cause.filter(|cause| matches!(cause, ConnectFailure::Proxy | ConnectFailure::ProxyTarget | ConnectFailure::MappedAddress));
+    of_route.and_then(connect_hint).unwrap_or(
+        "the broker is down, or its advertised address is unreachable from here: check advertised.listeners or 'klog serve --advertise'",
+    )
 }
 
 fn certificate_hint(problem: CertificateProblem) -> &'static str {
@@ -50,14 +66,27 @@ pub fn auth_hint(cause: Option<AuthFailure>, password_hint: Option<&'static str>
         (Some(AuthFailure::Token), _) => {
             "the token has expired, has the wrong sasl.oauthbearer.scope, or needs sasl.oauthbearer.extensions; see the broker log"
         }
+        (Some(AuthFailure::AwsIam), _) => {
+            "check the region, that the credentials have not expired ('aws sts get-caller-identity'), and that their policy allows \
+             kafka-cluster:Connect"
+        }
         (Some(AuthFailure::Credentials), Some(hint)) => hint,
         _ => "set the credentials with -X sasl.mechanism=MECHANISM, -X sasl.username=NAME and KLOG_SASL_PASSWORD",
     }
 }
 
-pub fn token_hint(cause: Option<ConnectFailure>) -> &'static str {
-    match cause {
-        Some(ConnectFailure::Certificate(_) | ConnectFailure::TrustStore) => {
+pub fn token_hint(connect: Option<ConnectFailure>, auth: Option<AuthFailure>) -> &'static str {
+    match (connect, auth) {
+        (_, Some(AuthFailure::Command)) => {
+            "run the command of --password-command (sasl.password.command in a profile) yourself, and log in again if it asks for that; \
+             it must print the secret on its first line"
+        }
+        (_, Some(AuthFailure::AwsCredentials)) => {
+            "log in with 'aws sso login', select a profile with AWS_PROFILE, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; without \
+             keys in the environment or ~/.aws/credentials, klog needs the AWS CLI version 2"
+        }
+        (Some(ConnectFailure::Proxy), _) => PROXY_DOWN,
+        (Some(ConnectFailure::Certificate(_) | ConnectFailure::TrustStore), _) => {
             "set the CA certificate of the token endpoint with -X https.ca.location=FILE"
         }
         _ => {

@@ -23,9 +23,11 @@ pub enum Hint {
     MissingAcl(Resource),
     /// None of these bootstrap brokers could be reached.
     NoBroker(Vec<String>),
+    /// The broker with this advertised address could not be reached.
+    Unreachable(String),
     /// Authentication with this broker or token endpoint failed.
     AuthFailed(String),
-    /// No OAuth token could be obtained from this source.
+    /// No credentials could be obtained from this source.
     NoToken(String),
     NoController,
 }
@@ -81,9 +83,11 @@ impl HintContext {
         HintContext { scopes, acls, ..HintContext::default() }
     }
 
-    /// Records the flags that selected the brokers. `-X` properties are never repeated, because they may be secrets.
-    pub fn set_broker_flags(&self, brokers: Option<&str>, profile: Option<&str>, file: Option<&str>) {
-        let flags = |profile, file| [format_flag("-b", brokers), format_flag("--profile", profile), format_flag("-F", file)].concat();
+    /// Records the flags that selected the brokers. `-X` properties are never repeated, because they may be secrets. `route` has the
+    /// formatted flags for a proxy and an address map.
+    pub fn set_broker_flags(&self, brokers: Option<&str>, profile: Option<&str>, file: Option<&str>, route: &str) {
+        let flags =
+            |profile, file| [format_flag("-b", brokers), format_flag("--profile", profile), format_flag("-F", file)].concat() + route;
         let for_user = flags(profile, file);
         if !for_user.is_empty() {
             let for_admin = flags(profile.and(Some("ADMIN")), file.and(Some("ADMIN.properties")));
@@ -114,10 +118,13 @@ impl HintContext {
                 let mut causes = addresses.iter().filter_map(|address| self.diagnostics.connect_failure(address));
                 causes.find_map(connection::connect_hint).unwrap_or(connection::NO_BROKER).to_owned()
             }
+            Hint::Unreachable(address) => connection::advertised_hint(self.diagnostics.connect_failure(address)).to_owned(),
             Hint::AuthFailed(server) => {
                 connection::auth_hint(self.diagnostics.auth_failure(server), self.password_hint.get().copied()).to_owned()
             }
-            Hint::NoToken(source) => connection::token_hint(self.diagnostics.connect_failure(source)).to_owned(),
+            Hint::NoToken(source) => {
+                connection::token_hint(self.diagnostics.connect_failure(source), self.diagnostics.auth_failure(source)).to_owned()
+            }
             Hint::NoController => format!(
                 "a majority of the voters must be running and able to reach each other (a voter with a new disk does not count){}",
                 // Explicit brokers may not belong to a local cluster.
@@ -156,7 +163,12 @@ impl HintContext {
             let (path, scope) = self.leading_subcommand(part);
             let rest = &part[path.len()..];
             let flags = match scope {
-                _ if [" --name ", " -b ", " --profile ", " -F ", " --help"].iter().any(|flag| rest.starts_with(flag)) => "",
+                _ if [" --name ", " -b ", " --profile ", " -F ", " --proxy ", " --address-map ", " --help"]
+                    .iter()
+                    .any(|flag| rest.starts_with(flag)) =>
+                {
+                    ""
+                }
                 Scope::LocalCluster => name_flag,
                 Scope::Brokers => broker_flags,
                 Scope::None => "",

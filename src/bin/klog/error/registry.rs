@@ -4,6 +4,7 @@ use klog::client::ConnectFailure;
 use klog::registry::RegistryError;
 
 use super::Failure;
+use super::connection::PROXY_DOWN;
 
 const CHECK_URL: &str = "check the registry URL; -v shows where it is configured";
 
@@ -17,7 +18,15 @@ pub fn failure(error: &RegistryError, message: String) -> Failure {
             Some(ConnectFailure::ClientCertificateRejected | ConnectFailure::TlsAlert) => {
                 "the registry may require a client certificate: set -X schema.registry.ssl.keystore.location=FILE"
             }
+            Some(ConnectFailure::Proxy) => PROXY_DOWN,
             _ => CHECK_URL,
+        }),
+        RegistryError::NoCredentials { cause, .. } => failed("registry_unauthorized").hint(match cause {
+            Some(ConnectFailure::Certificate(_) | ConnectFailure::TrustStore) => {
+                "set the CA certificate of the token endpoint with -X schema.registry.https.ca.location=FILE"
+            }
+            Some(ConnectFailure::Proxy) => PROXY_DOWN,
+            _ => "check bearer.auth.issuer.endpoint.url, .client.id, .client.secret and .scope, or the inherited SASL credentials",
         }),
         RegistryError::Rejected { status: 401, .. } => failed("registry_unauthorized")
             .hint("set KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD, or the property basic.auth.user.info or bearer.auth.token"),

@@ -5,8 +5,8 @@ use std::sync::OnceLock;
 
 use anyhow::Context as _;
 
-use klog::client::{ClientConfig, ConfigError, oauth_module_properties};
-use klog::registry::URL_PROPERTY;
+use klog::client::{ClientConfig, ConfigError, ConnectOptions, ConnectProperty, login_module_properties};
+use klog::registry::{ISSUER_PROPERTY, URL_PROPERTY};
 use klog::toolkit::properties::providers::Providers;
 use klog::toolkit::properties::{self, Property};
 use klog::types::shown_key;
@@ -28,6 +28,7 @@ const SYNONYMS: &[&[&str]] = &[
     &["sasl.mechanism", "sasl.mechanisms"],
     &["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"],
     &["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"],
+    &["sasl.password", ConnectProperty::PASSWORD_COMMAND],
     &["ssl.ca.location", "ssl.ca.pem", "ssl.truststore.certificates", "ssl.truststore.location"],
     &["ssl.certificate.location", "ssl.certificate.pem", "ssl.keystore.certificate.chain", "ssl.keystore.location"],
     &["ssl.key.location", "ssl.key.pem", "ssl.keystore.key"],
@@ -63,13 +64,13 @@ pub fn brokers(ctx: &Context) -> Option<String> {
 
 /// Returns whether setting `key` completely overrides `other`.
 pub fn overrides(key: &str, other: &str) -> bool {
-    let is_in_jaas = key == "sasl.jaas.config" && ["sasl.username", "sasl.password"].contains(&other);
+    let is_in_jaas = key == "sasl.jaas.config" && ["sasl.username", "sasl.password", ConnectProperty::PASSWORD_COMMAND].contains(&other);
     key == other || is_in_jaas || SYNONYMS.iter().any(|names| names.contains(&key) && names.contains(&other))
 }
 
-/// Expands a `sasl.jaas.config` with an OAuth login module into the equivalent properties.
-pub fn oauth_module(key: &str, value: &str) -> Option<Vec<(&'static str, String)>> {
-    oauth_module_properties(value).filter(|_| key == "sasl.jaas.config")
+/// Expands a `sasl.jaas.config` with an OAuth or IAM login module into the equivalent properties.
+pub fn login_module(key: &str, value: &str) -> Option<Vec<(&'static str, String)>> {
+    login_module_properties(value).filter(|_| key == "sasl.jaas.config")
 }
 
 impl ClientFile {
@@ -77,6 +78,15 @@ impl ClientFile {
     pub fn read(ctx: &Context) -> anyhow::Result<ClientFile> {
         let Some(path) = ctx.connection.file.as_deref() else { return Ok(ClientFile::default()) };
         let mut entries: Vec<Property> = read_once(path).with_context(|| path.to_owned())?.iter().map(with_kafka_name).collect();
+        if let Some(Property { line, key, .. }) =
+            entries.iter().find(|entry| ConnectProperty::find(&entry.key).is_some_and(ConnectProperty::is_privileged))
+        {
+            let message =
+                format!("{path}, line {line}: a -F file cannot set {key}, because it could run a program or redirect credentials");
+            return Err(Failure::usage(message)
+                .hint(format!("remove the line and pass -X {key}=VALUE, which 'klog profile set' can save"))
+                .into());
+        }
         let overridden: Vec<&str> = ctx.connection.properties().map(|(key, _)| key).collect();
         // Skip properties that -X overrides, because their values may be invalid for klog.
         let applies = |entry: &Property| registry::is_property(&entry.key) || !overridden.iter().any(|key| overrides(key, &entry.key));
@@ -93,9 +103,9 @@ impl ClientFile {
             }
         }
         // As in the Java client, a separate property overrides the login module's option, regardless of their order.
-        let (modules, others): (Vec<Property>, _) = entries.into_iter().partition(|entry| oauth_module(&entry.key, &entry.value).is_some());
+        let (modules, others): (Vec<Property>, _) = entries.into_iter().partition(|entry| login_module(&entry.key, &entry.value).is_some());
         let expand_module = |Property { line, key, value }: Property| {
-            oauth_module(&key, &value).into_iter().flatten().map(move |(key, value)| Property { line, key: key.to_owned(), value })
+            login_module(&key, &value).into_iter().flatten().map(move |(key, value)| Property { line, key: key.to_owned(), value })
         };
         let entries: Vec<Property> = modules.into_iter().flat_map(expand_module).chain(others).collect();
         let codec = entries.iter().rfind(|entry| entry.key == "compression.type").map_or("", |entry| &entry.value);
@@ -131,6 +141,12 @@ impl ClientFile {
                 self.path
             ));
             properties.retain(|key, _| !key.starts_with("sasl.oauthbearer.") && !key.starts_with("https."));
+            // The command prints the client secret.
+            properties.remove(ConnectProperty::PASSWORD_COMMAND);
+        }
+        let issuer = self.properties.iter().rfind(|(key, _)| registry::is_named(key, ISSUER_PROPERTY)).map(|(_, url)| url);
+        if issuer.zip(properties.get(ISSUER_PROPERTY)).is_some_and(|(from_file, from_profile)| from_file != from_profile) {
+            properties.retain(|key, _| !registry::is_oauth_client(key));
         }
         let url = self.properties.iter().rfind(|(key, _)| key == URL_PROPERTY).map(|(_, url)| url);
         if url.zip(properties.get(URL_PROPERTY)).is_some_and(|(from_file, from_profile)| from_file != from_profile) {
@@ -173,14 +189,15 @@ fn usable_value(Property { key, value, .. }: &Property, codec: &str, probe: &mut
     }
     // The Java client accepts most values in any case.
     let lowercase = value.to_ascii_lowercase();
-    match probe.set(key, value) {
+    let mut set = |value: &str| ConnectOptions::default().set(probe, key, value);
+    match set(value) {
         Ok(()) => Ok(Some(value.clone())),
         Err(ConfigError::Unknown { .. }) => Ok(registry::is_property(key).then(|| value.clone())),
-        Err(ConfigError::BadValue { .. })
-            if !key.ends_with(".location") && !key.starts_with("sasl.") && probe.set(key, &lowercase).is_ok() =>
-        {
+        Err(ConfigError::BadValue { .. }) if !key.ends_with(".location") && !key.starts_with("sasl.") && set(&lowercase).is_ok() => {
             Ok(Some(lowercase))
         }
+        // klog implements the callback handlers of Kafka and Strimzi without being told to.
+        Err(ConfigError::BadValue { key, .. }) if key.ends_with(".callback.handler.class") => Ok(None),
         // After a trailing backslash, the value includes the next line, which may hold a password.
         Err(ConfigError::BadValue { key, value, expected }) if is_strict(key) => {
             Err(ConfigError::BadValue { key, value: shown_key(&value), expected }.into())

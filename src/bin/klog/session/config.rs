@@ -5,7 +5,7 @@
 use std::fmt;
 
 use anyhow::Context as _;
-use klog::client::{ClientConfig, LoginMechanism, with_port};
+use klog::client::{ClientConfig, ConfigError, ConnectOptions, ConnectProperty, LoginMechanism, with_port};
 use klog::cluster::{self, ClusterError};
 
 use super::client_file::{self, BOOTSTRAP_SERVERS, ClientFile};
@@ -23,8 +23,18 @@ const VERIFY_CERTIFICATES: &str = "enable.ssl.certificate.verification";
 #[derive(Debug)]
 pub struct SessionConfig {
     pub client: ClientConfig,
+    pub options: ConnectOptions,
+    /// Whether a proxy or an address map applies. A loopback address then belongs to another machine.
+    pub(super) is_tunneled: bool,
     pub(super) brokers: Brokers,
     pub(super) out: Output,
+}
+
+impl SessionConfig {
+    /// Returns the local cluster that the bootstrap brokers belong to.
+    pub fn local_cluster(&self) -> Option<cluster::Home> {
+        cluster::Home::serving(&self.client.bootstrap_servers).filter(|_| !self.is_tunneled)
+    }
 }
 
 /// The bootstrap brokers and where they were configured.
@@ -126,7 +136,9 @@ pub fn config_for_side(ctx: &Context, side: &str, name: &str, command: CommandPr
     // The hint about passing --profile with -b does not apply to one side.
     let chosen = Brokers { unused_profile: None, ..chosen };
     // Both sides share KLOG_SASL_PASSWORD, so it does not override the password in a profile.
-    let has_own = |profile: &Profile| ["sasl.password", "sasl.jaas.config"].iter().any(|key| profile.properties.contains_key(*key));
+    let has_own = |profile: &Profile| {
+        ["sasl.password", ConnectProperty::PASSWORD_COMMAND, "sasl.jaas.config"].iter().any(|key| profile.properties.contains_key(*key))
+    };
     let password = password_from_env().filter(|_| !profile.is_some_and(has_own));
     configure(ctx, Sources { command, profile, password, ..Sources::default() }, chosen)
 }
@@ -156,8 +168,11 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     let out = ctx.out;
     out.debug(format!("brokers {} ({})", chosen.list, chosen.source));
     let mut client = parse_brokers(&chosen.list, &chosen.source.to_string())?;
+    let mut options = ConnectOptions::new(out.hints.diagnostics.clone());
+    let value = |key: &str| ctx.connection.property(key).or_else(|| Some(profile?.properties.get(key)?.as_str()));
+    let is_tunneled = [ConnectProperty::PROXY, ConnectProperty::ADDRESS_MAP].into_iter().filter_map(value).any(|value| !value.is_empty());
     // A secured local cluster supplies defaults. Its password is used only with its own user name.
-    let local = cluster::Home::serving(&client.bootstrap_servers).and_then(|home| home.read().ok()?);
+    let local = cluster::Home::serving(&client.bootstrap_servers).filter(|_| !is_tunneled).and_then(|home| home.read().ok()?);
     let mut generated_user = None;
     if let Some(mut security) = local.map(|state| state.security()) {
         generated_user = security.login.then(|| (std::mem::take(&mut security.username), std::mem::take(&mut security.password)));
@@ -167,31 +182,35 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
         client.set(key, value)?;
     }
     // Skip profile properties that are overridden. Their values may be invalid by now, such as the path of a deleted file.
-    let later: Vec<&str> =
+    let mut later: Vec<&str> =
         file.properties.iter().map(|(key, _)| key.as_str()).chain(ctx.connection.properties().map(|(key, _)| key)).collect();
+    // Address map entries add to those of the profile.
+    later.retain(|key| *key != ConnectProperty::ADDRESS_MAP);
     let from_profile = profile.map(|profile| file.applicable_properties(profile, out)).unwrap_or_default();
     for (key, value) in from_profile.iter().filter(|(key, _)| !later.iter().any(|later| client_file::overrides(later, key))) {
-        set_property(&mut client, key, value)
+        set_property(&mut client, &mut options, key, value)
             .with_context(|| format!("invalid profile in {}", profiles::path().unwrap_or_default().display()))?;
     }
     for (key, value) in &file.properties {
-        set_property(&mut client, key, value).with_context(|| file.path.clone())?;
+        set_property(&mut client, &mut options, key, value).with_context(|| file.path.clone())?;
     }
     // A protocol prefix on the brokers, here or in their profile, takes precedence over the profile's and the file's properties.
     let in_profile = profile.filter(|profile| belong_to(&chosen.list, profile)).map_or("", |profile| &profile.brokers);
     let as_written = ClientConfig::new(&format!("{},{in_profile}", chosen.list)).security;
     client.security.tls |= as_written.tls;
     client.security.login |= as_written.login;
+    let had_command = options.supplies_credentials(&client.security);
     let saved_password = client.security.password.reveal().to_owned();
     for (key, value) in password.as_deref().map(|password| ("sasl.password", password)).iter().chain(command.required) {
-        client.set(key, value)?;
+        options.set(&mut client, key, value)?;
     }
     for property in &ctx.connection.property {
         let Some((key, value)) = property.split_once('=').map(to_kafka_property) else {
             return Err(Failure::usage(format!("invalid -X '{}': expected KEY=VALUE", klog::types::shown_key(property))).into());
         };
-        set_property(&mut client, key, value)?;
+        set_property(&mut client, &mut options, key, value)?;
     }
+    let is_supplied = options.supplies_credentials(&client.security);
     let lacks_user = client.security.username.is_empty() && client.security.mechanism != Some(LoginMechanism::OAuthBearer);
     if let Some((user, generated)) = generated_user.filter(|_| lacks_user) {
         client.security.username = user;
@@ -202,9 +221,11 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     }
     if client.security.login && !client.security.username.is_empty() {
         let used = client.security.password.reveal();
-        if used.is_empty() {
+        if is_supplied {
+            out.hints.set_password_hint("check sasl.username, and the password that --password-command (sasl.password.command) prints");
+        } else if used.is_empty() {
             out.hints.set_password_hint("sasl.password is not set: pass the password in KLOG_SASL_PASSWORD");
-        } else if password.as_deref() == Some(used) && !saved_password.is_empty() && saved_password != used {
+        } else if password.as_deref() == Some(used) && (had_command || (!saved_password.is_empty() && saved_password != used)) {
             out.hints.set_password_hint("KLOG_SASL_PASSWORD overrode the password in the profile or -F file: unset it to use that one");
         }
     }
@@ -213,18 +234,18 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
         client.set(IDEMPOTENCE, wanted)?;
     }
     // KLOG_SASL_PASSWORD may be meant for other brokers, so it does not replace a configured OAuth client secret.
-    if let Some(password) = password.filter(|_| client.security.oauth.client_secret.reveal().is_empty()) {
+    if let Some(password) = password.filter(|_| !is_supplied && client.security.oauth.client_secret.reveal().is_empty()) {
         client.set("sasl.oauthbearer.client.secret", &password)?;
     }
     if client.security.tls && client.security.any_certificate && ctx.connection.property(VERIFY_CERTIFICATES).is_none() {
         out.info(format!("broker certificates are not verified: {VERIFY_CERTIFICATES}=false"));
     }
-    Ok(SessionConfig { client, brokers: chosen, out })
+    Ok(SessionConfig { client, options, is_tunneled, brokers: chosen, out })
 }
 
 /// Skips the properties of the schema registry, so that they cannot fail a subcommand that does not use it.
-fn set_property(client: &mut ClientConfig, key: &str, value: &str) -> Result<(), klog::client::ConfigError> {
-    if registry::is_property(key) { Ok(()) } else { client.set(key, value) }
+fn set_property(client: &mut ClientConfig, options: &mut ConnectOptions, key: &str, value: &str) -> Result<(), ConfigError> {
+    if registry::is_property(key) { Ok(()) } else { options.set(client, key, value) }
 }
 
 /// Strips a prefix such as `SASL_SSL://`.

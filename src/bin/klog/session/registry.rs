@@ -2,9 +2,11 @@
 
 use anyhow::Context as _;
 
-use klog::cluster::{Home, Service};
-use klog::registry::{RegistryClient, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY};
+use klog::client::{ClientConfig, ConnectOptions, ConnectProperty};
+use klog::cluster::Service;
+use klog::registry::{ISSUER_PROPERTY, RegistryClient, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY};
 
+use super::SessionConfig;
 use super::client_file::ClientFile;
 use super::profiles::Profiles;
 use crate::args::to_kafka_property;
@@ -18,18 +20,23 @@ const USER_INFO_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_USER_INFO";
 struct Source {
     name: String,
     properties: Vec<(String, String)>,
+    proxy: Option<String>,
 }
 
 impl Source {
     fn new(name: impl Into<String>, properties: impl IntoIterator<Item = (String, String)>) -> Source {
-        Source {
-            name: name.into(),
-            properties: properties.into_iter().filter(|(key, value)| is_property(key) && !value.is_empty()).collect(),
-        }
+        let mut properties = Vec::from_iter(properties);
+        let proxy = properties.iter().rfind(|(key, _)| key == ConnectProperty::PROXY).map(|(_, url)| url.clone());
+        properties.retain(|(key, value)| is_property(key) && !value.is_empty());
+        Source { name: name.into(), properties, proxy }
     }
 
     fn url(&self) -> Option<&str> {
         self.properties.iter().rfind(|(key, _)| key == URL_PROPERTY).map(|(_, url)| url.as_str())
+    }
+
+    fn issuer(&self) -> Option<&str> {
+        self.properties.iter().rfind(|(key, _)| is_named(key, ISSUER_PROPERTY)).map(|(_, url)| url.as_str())
     }
 
     /// Credentials that were saved with one registry are not sent to another.
@@ -42,6 +49,16 @@ impl Source {
 /// Whether `key` configures the registry client instead of the Kafka client.
 pub fn is_property(key: &str) -> bool {
     RegistryProperty::find(key).is_some()
+}
+
+/// Whether `key` is a spelling of the registry property `name`.
+pub fn is_named(key: &str, name: &str) -> bool {
+    RegistryProperty::find(key).is_some_and(|property| property.key == name)
+}
+
+/// Whether `key` is the registry's OAuth client id or secret.
+pub fn is_oauth_client(key: &str) -> bool {
+    RegistryProperty::find(key).is_some_and(|property| property.key.starts_with("bearer.auth.client."))
 }
 
 /// Like [`find`], but it is an error if no registry is known.
@@ -59,23 +76,30 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
     let (mut config, origin) = match sources.iter().find_map(|source| Some((source.url()?, &source.name))) {
         Some((url, name)) => (RegistryConfig::new(url).with_context(|| name.clone())?, name.as_str()),
         None => {
-            let brokers = super::config(&quiet)?.client;
-            let home = Home::serving(&brokers.bootstrap_servers);
+            let session = super::config(&quiet)?;
+            let (home, SessionConfig { client, options, .. }) = (session.local_cluster(), session);
             let Some(url) = home.and_then(|home| home.service_url(Service::Registry)) else { return Ok(None) };
             let mut config = RegistryConfig::new(&url)?;
-            if brokers.security.login {
-                config.set_basic_auth(&brokers.security.username, brokers.security.password.reveal());
+            if client.security.login {
+                config.inherit_sasl(client.security, options);
             }
             (config, "the local cluster")
         }
     };
     let applicable: Vec<&Source> = sources.iter().rev().filter(|source| source.applies_to(&config)).collect();
-    for Source { name, properties } in applicable {
-        properties.iter().try_for_each(|(key, value)| config.set(key, value)).with_context(|| name.clone())?;
+    let issuer = applicable.iter().rev().find_map(|source| source.issuer());
+    for source in applicable {
+        // Client credentials that were saved with one token endpoint are not sent to another.
+        let has_other_issuer = source.issuer().is_some_and(|own| Some(own) != issuer);
+        let mut properties = source.properties.iter().filter(|(key, _)| !(has_other_issuer && is_oauth_client(key)));
+        properties.try_for_each(|(key, value)| config.set(key, value)).with_context(|| source.name.clone())?;
+    }
+    if let Some((url, name)) = sources.iter().find_map(|source| Some((source.proxy.as_ref()?, &source.name))) {
+        config.set_proxy(url).with_context(|| name.clone())?;
     }
     if config.inherits_sasl() {
-        let security = super::config(&quiet)?.client.security;
-        config.set_basic_auth(&security.username, security.password.reveal());
+        let SessionConfig { client, options, .. } = super::config(&quiet)?;
+        config.inherit_sasl(client.security, options);
     }
     ctx.out.debug(format!("schema registry {} ({origin})", config.url()));
     Ok(Some(RegistryClient::new(config)?))
@@ -88,7 +112,7 @@ fn sources(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Vec<Source>>
         let (key, value) = to_kafka_property(property.split_once('=').ok_or_else(|| Failure::usage("invalid -X: expected KEY=VALUE"))?);
         if !is_property(key) {
             // Reports a misspelled key, even if the subcommand never connects to a broker.
-            klog::client::ClientConfig::default().set(key, value)?;
+            ConnectOptions::default().set(&mut ClientConfig::default(), key, value)?;
         }
         explicit.push((key.to_owned(), value.to_owned()));
     }

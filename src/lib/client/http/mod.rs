@@ -1,8 +1,10 @@
 //! The blocking HTTP client for schema registries and OAuth providers, with failover and retries.
 //!
-//! Credentials reach only the configured host: the client follows no redirects and never sends plain HTTP through a proxy.
+//! Credentials reach only the configured host: the client follows no redirects and never sends plain HTTP through a proxy that the
+//! environment names.
 
 mod proxy;
+mod socks;
 mod tls;
 
 use std::io;
@@ -19,9 +21,11 @@ use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
 
 use self::proxy::ProxyChoice;
+use self::socks::SocksConnector;
 use self::tls::TlsConnector;
 use super::backoff::backoff;
 use super::security::{SecurityConfig, tls_config, trust};
+use super::socks::SocksProxy;
 use crate::access::Password;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,6 +61,16 @@ pub struct HttpEndpoint {
     pub headers: Vec<(&'static str, Password)>,
 }
 
+/// The arguments of [`HttpClient::send_request`].
+#[derive(Clone, Copy)]
+pub struct HttpRequest<'a> {
+    pub method: &'a Method,
+    pub path: &'a str,
+    pub body: Option<HttpBody<'a>>,
+    /// Sent to the endpoints that have no such header of their own.
+    pub authorization: Option<&'a Password>,
+}
+
 /// A request body.
 #[derive(Clone, Copy)]
 pub struct HttpBody<'a> {
@@ -90,20 +104,31 @@ struct ProxiedError {
 impl HttpClient {
     /// Loads the TLS files of `security` if a URL uses HTTPS, and reads the proxy variables. Does not connect.
     pub fn new(endpoints: Vec<HttpEndpoint>, security: &SecurityConfig, policy: HttpPolicy) -> io::Result<HttpClient> {
+        HttpClient::with_proxy(endpoints, security, policy, None)
+    }
+
+    /// Like [`HttpClient::new`]. With `socks`, all requests go through that proxy, and the proxy variables do not apply.
+    pub fn with_proxy(
+        endpoints: Vec<HttpEndpoint>,
+        security: &SecurityConfig,
+        policy: HttpPolicy,
+        socks: Option<&SocksProxy>,
+    ) -> io::Result<HttpClient> {
         let mut servers = Vec::new();
         for endpoint in endpoints {
             let config = Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
             let config = config.timeout_connect(Some(CONNECT_TIMEOUT)).timeout_global(Some(policy.timeout));
             let config = config.user_agent(concat!("klog/", env!("CARGO_PKG_VERSION")));
-            let route = if endpoint.url.starts_with("https:") {
-                let tls = TlsConnector(Arc::new(tls_config(security, trust::provider())?));
-                proxy::choose(&endpoint.url, &|name| std::env::var(name).ok()).map(|choice| {
+            let tls = endpoint.url.starts_with("https:").then(|| tls_config(security, trust::provider())).transpose()?;
+            let route = match (socks.cloned().map(SocksConnector), tls.map(Arc::new).map(TlsConnector)) {
+                (Some(socks), Some(tls)) => Ok((Agent::with_parts(config.build(), socks.clone().chain(tls), socks), None)),
+                (Some(socks), None) => Ok((Agent::with_parts(config.build(), socks.clone(), socks), None)),
+                (None, Some(tls)) => proxy::choose(&endpoint.url, &|name| std::env::var(name).ok()).map(|choice| {
                     let config = config.proxy(choice.as_ref().map(|choice| choice.proxy.clone())).build();
                     let connector = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default()).chain(tls);
                     (Agent::with_parts(config, connector, DefaultResolver::default()), choice)
-                })
-            } else {
-                Ok((config.build().new_agent(), None))
+                }),
+                (None, None) => Ok((config.build().new_agent(), None)),
             };
             servers.push(Server { endpoint, route });
         }
@@ -113,9 +138,15 @@ impl HttpClient {
     /// Sends a request for `path`, which is appended to the base URL. Returns the last response if the retries run out, and an error only
     /// if no server responded.
     pub fn send(&self, method: &Method, path: &str, body: Option<HttpBody<'_>>) -> io::Result<HttpResponse> {
+        self.send_request(HttpRequest { method, path, body, authorization: None })
+    }
+
+    /// Like [`HttpClient::send`], with credentials that change over time.
+    pub fn send_request(&self, request: HttpRequest<'_>) -> io::Result<HttpResponse> {
+        let method = request.method;
         let deadline = Instant::now() + self.policy.timeout;
         let mut round_began = Instant::now();
-        let mut response = self.send_to_any(method, path, body)?;
+        let mut response = self.send_to_any(request)?;
         for retry in 0..self.policy.retries {
             let delay = backoff(self.policy.backoff, BACKOFF_MAX, retry).max(response.retry_after.unwrap_or_default());
             let retry_at = Instant::now() + delay;
@@ -126,7 +157,7 @@ impl HttpClient {
                 std::thread::park_timeout(left);
             }
             round_began = Instant::now();
-            match self.send_to_any(method, path, body) {
+            match self.send_to_any(request) {
                 Ok(next) => response = next,
                 // The server may be restarting.
                 Err(error) if *method != Method::DELETE && error.kind() == io::ErrorKind::ConnectionRefused => {}
@@ -137,11 +168,11 @@ impl HttpClient {
     }
 
     /// Tries each server in turn, without backoff.
-    fn send_to_any(&self, method: &Method, path: &str, body: Option<HttpBody<'_>>) -> io::Result<HttpResponse> {
-        let first = self.preferred.load(Ordering::Relaxed);
+    fn send_to_any(&self, request: HttpRequest<'_>) -> io::Result<HttpResponse> {
+        let (method, first) = (request.method, self.preferred.load(Ordering::Relaxed));
         let mut outcome = Err(io::Error::other("no URL is configured"));
         for (index, server) in self.servers.iter().enumerate().cycle().skip(first).take(self.servers.len()) {
-            let send = || server.send(method, path, body, self.policy.response_bytes_max);
+            let send = || server.send(request, self.policy.response_bytes_max);
             let attempt = match send() {
                 // The server may have closed a pooled connection.
                 Err(error) if *method != Method::DELETE && is_disconnect(&error) => send(),
@@ -163,12 +194,15 @@ impl HttpClient {
 }
 
 impl Server {
-    fn send(&self, method: &Method, path: &str, body: Option<HttpBody<'_>>, bytes_max: u64) -> io::Result<HttpResponse> {
+    fn send(&self, HttpRequest { method, path, body, authorization }: HttpRequest<'_>, bytes_max: u64) -> io::Result<HttpResponse> {
         let (agent, proxy) = self.route.as_ref().map_err(|reason| io::Error::other(reason.clone()))?;
         let exchange = || -> Result<HttpResponse, ureq::Error> {
             let mut request = Request::builder().method(method).uri(format!("{}{path}", self.endpoint.url));
             for (name, value) in &self.endpoint.headers {
                 request = request.header(*name, value.reveal());
+            }
+            if let Some(value) = authorization.filter(|_| self.endpoint.headers.iter().all(|(name, _)| *name != "authorization")) {
+                request = request.header("authorization", value.reveal());
             }
             let mut response = match body {
                 Some(body) => agent.run(request.header("content-type", body.content_type).body(body.text)?)?,

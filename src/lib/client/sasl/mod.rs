@@ -9,16 +9,22 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
+mod aws;
+mod cache;
+mod command;
 mod token;
 
-pub(crate) use token::TokenCache;
+pub(super) use aws::{AwsConfig, MSK_IAM};
+pub(crate) use cache::Secret;
+pub(super) use command::SecretCommand;
+pub(crate) use token::CredentialProvider;
 
-use super::{AuthFailure, ClientError, Connection, Diagnostics, LoginMechanism, SecurityConfig};
+use super::{AuthFailure, Boxed, ClientError, Connection, LoginMechanism, SecurityConfig};
 use crate::access::{ClientExchange, Mechanism, SaslMechanism};
 use crate::wire::api::k17_sasl_handshake::SaslHandshakeRequest;
 use crate::wire::api::k36_sasl_authenticate::SaslAuthenticateRequest;
 use crate::wire::error::ErrorCode;
-use token::Token;
+use aws::IamSigner;
 
 /// Kafka rejects a re-authentication that follows the previous one sooner.
 const REAUTH_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -27,7 +33,7 @@ const REAUTH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct SaslSession {
     config: SecurityConfig,
-    tokens: Arc<TokenCache>,
+    provider: Arc<CredentialProvider>,
     reauth: Mutex<Reauth>,
 }
 
@@ -44,10 +50,12 @@ pub enum Reauth {
     Started,
 }
 
-enum Credentials {
-    Plain,
-    Scram(Mechanism),
-    Token(Token),
+/// The secret for one authentication.
+pub enum Credentials {
+    Plain(Secret),
+    Scram(Mechanism, Secret),
+    Token(Secret),
+    Iam(IamSigner),
 }
 
 /// The messages of one authentication.
@@ -63,10 +71,11 @@ impl SaslSession {
     pub async fn start(
         connection: &Connection,
         config: &SecurityConfig,
-        tokens: &Arc<TokenCache>,
+        provider: &Arc<CredentialProvider>,
+        credentials: Credentials,
     ) -> Result<Option<SaslSession>, ClientError> {
-        let reauth = authenticate(connection, config, tokens, credentials(config, tokens, connection.diagnostics()).await?).await?;
-        Ok((reauth != Reauth::Never).then(|| SaslSession { config: config.clone(), tokens: Arc::clone(tokens), reauth: reauth.into() }))
+        let reauth = authenticate(connection, config, credentials).await?;
+        Ok((reauth != Reauth::Never).then(|| SaslSession { config: config.clone(), provider: Arc::clone(provider), reauth: reauth.into() }))
     }
 
     /// Locks the session, and re-authenticates if that is due. Fails with a reason if the connection has become unusable.
@@ -81,9 +90,9 @@ impl SaslSession {
                 Reauth::At { due, allowed } if Instant::now() >= due => {
                     tokio::time::sleep_until(allowed).await;
                     let credentials =
-                        credentials(&self.config, &self.tokens, connection.diagnostics()).await.map_err(|error| error.to_string())?;
+                        Credentials::get(connection.address(), &self.config, &self.provider).await.map_err(|error| error.to_string())?;
                     *reauth = Reauth::Started;
-                    *reauth = authenticate(connection, &self.config, &self.tokens, credentials).await.map_err(|error| error.to_string())?;
+                    *reauth = authenticate(connection, &self.config, credentials).await.map_err(|error| error.to_string())?;
                 }
                 Reauth::At { .. } | Reauth::Never => (),
             }
@@ -92,18 +101,36 @@ impl SaslSession {
     }
 }
 
-async fn credentials(config: &SecurityConfig, tokens: &Arc<TokenCache>, diagnostics: &Diagnostics) -> Result<Credentials, ClientError> {
-    match (config.mechanism, config.username.is_empty()) {
-        (Some(LoginMechanism::OAuthBearer), _) => tokens.get(config, diagnostics).await.map(Credentials::Token),
-        (Some(LoginMechanism::Password(SaslMechanism::Plain)), false) => Ok(Credentials::Plain),
-        (Some(LoginMechanism::Password(SaslMechanism::Scram(mechanism))), false) => Ok(Credentials::Scram(mechanism)),
-        (Some(LoginMechanism::Password(_)), true) | (None, _) => Err(ClientError::Usage(missing_properties(config))),
+impl Credentials {
+    /// Returns the credentials for the broker at `address`.
+    pub fn get<'a>(address: &'a str, config: &'a SecurityConfig, provider: &'a CredentialProvider) -> Boxed<'a, Credentials> {
+        Box::pin(async move {
+            Ok(match (config.mechanism, config.username.is_empty()) {
+                _ if provider.options.uses_iam(config) => Credentials::Iam(IamSigner::new(address, &provider.options).await?),
+                (Some(LoginMechanism::OAuthBearer), _) => Credentials::Token(provider.token(config).await?),
+                (Some(LoginMechanism::Password(SaslMechanism::Plain)), false) => Credentials::Plain(provider.password(config).await?),
+                (Some(LoginMechanism::Password(SaslMechanism::Scram(mechanism))), false) => {
+                    Credentials::Scram(mechanism, provider.password(config).await?)
+                }
+                (Some(LoginMechanism::Password(_)), true) | (None, _) => {
+                    return Err(ClientError::Usage(missing_properties(config, provider.options.command.is_some())));
+                }
+            })
+        })
+    }
+
+    /// See [`Secret::invalidate`].
+    fn invalidate(&self) -> bool {
+        match self {
+            Credentials::Plain(secret) | Credentials::Scram(_, secret) | Credentials::Token(secret) => secret.invalidate(),
+            Credentials::Iam(signer) => signer.credentials.output.as_ref().is_some_and(Secret::invalidate),
+        }
     }
 }
 
 /// Names the properties to set, given that the mechanism or the username is missing.
-fn missing_properties(config: &SecurityConfig) -> &'static str {
-    match (config.mechanism.is_none(), config.username.is_empty(), config.password.reveal().is_empty()) {
+fn missing_properties(config: &SecurityConfig, has_command: bool) -> &'static str {
+    match (config.mechanism.is_none(), config.username.is_empty(), config.password.reveal().is_empty() && !has_command) {
         (true, true, true) => "security.protocol requires SASL credentials: set sasl.mechanism, sasl.username and sasl.password",
         (true, true, false) => "security.protocol requires SASL credentials: set sasl.mechanism and sasl.username",
         (true, false, true) => "security.protocol requires SASL credentials: set sasl.mechanism and sasl.password",
@@ -113,27 +140,23 @@ fn missing_properties(config: &SecurityConfig) -> &'static str {
     }
 }
 
-async fn authenticate(
-    connection: &Connection,
-    config: &SecurityConfig,
-    tokens: &TokenCache,
-    credentials: Credentials,
-) -> Result<Reauth, ClientError> {
+async fn authenticate(connection: &Connection, config: &SecurityConfig, credentials: Credentials) -> Result<Reauth, ClientError> {
     let mut exchange = SaslExchange { connection, config, lifetime: None };
-    exchange.handshake(config.mechanism.map_or("", LoginMechanism::name)).await?;
+    exchange.handshake(config.mechanism.map_or(MSK_IAM, LoginMechanism::name)).await?;
     let started = Instant::now();
-    match credentials {
-        Credentials::Plain => _ = exchange.send(format!("\0{}\0{}", config.username, config.password.reveal())).await?,
-        Credentials::Scram(mechanism) => exchange.scram(mechanism).await?,
-        Credentials::Token(token) => match exchange.oauth_bearer(&token).await {
-            // A cached token may have expired while the machine slept, or have a rotated key's signature. A retry gets a new one.
-            Err(ClientError::Login { address, reason, .. }) if token.is_cached => {
-                tokens.invalidate(&token);
-                connection.diagnostics().record_connect(&address, None);
-                return Err(ClientError::Disconnected { address, api: "SaslAuthenticate", reason });
-            }
-            result => result?,
-        },
+    let result = match &credentials {
+        Credentials::Plain(password) => exchange.send(format!("\0{}\0{}", config.username, password.text.reveal())).await.map(drop),
+        Credentials::Scram(mechanism, password) => exchange.scram(*mechanism, password.text.reveal()).await,
+        Credentials::Token(token) => exchange.oauth_bearer(token.text.reveal().trim()).await,
+        Credentials::Iam(signer) => exchange.iam(signer).await,
+    };
+    match result {
+        // The error is retriable, and the next connection gets new credentials.
+        Err(ClientError::Login { address, reason, .. }) if credentials.invalidate() => {
+            connection.diagnostics().record_connect(&address, None);
+            return Err(ClientError::Disconnected { address, api: "SaslAuthenticate", reason });
+        }
+        result => result?,
     }
     // The last quarter is a margin for queued requests, because the broker checks the session when it reads them.
     let due = exchange.lifetime.and_then(|lifetime| started.checked_add(lifetime / 4 * 3));
@@ -155,12 +178,12 @@ impl SaslExchange<'_> {
     }
 
     /// Runs the SCRAM exchange (RFC 5802).
-    async fn scram(&mut self, mechanism: Mechanism) -> Result<(), ClientError> {
+    async fn scram(&mut self, mechanism: Mechanism, password: &str) -> Result<(), ClientError> {
         let mut nonce = [0; 24];
         getrandom::fill(&mut nonce).expect("the system always has randomness");
         let extension = if self.config.is_delegated { ",tokenauth=true" } else { "" };
-        let (user, password) = (&self.config.username, self.config.password.reveal());
-        let (exchange, client_first) = ClientExchange::begin(mechanism, user, password, &STANDARD.encode(nonce), extension);
+        let (exchange, client_first) =
+            ClientExchange::begin(mechanism, &self.config.username, password, &STANDARD.encode(nonce), extension);
         let server_first = self.send(client_first).await?;
         let (client_final, server_proof) = exchange.answer(&server_first).map_err(|error| self.error(error.to_string(), None))?;
         let server_final = self.send(client_final).await?;
@@ -168,15 +191,27 @@ impl SaslExchange<'_> {
     }
 
     /// Runs the OAUTHBEARER exchange (RFC 7628), with the extensions of KIP-342.
-    async fn oauth_bearer(&mut self, token: &Token) -> Result<(), ClientError> {
+    async fn oauth_bearer(&mut self, token: &str) -> Result<(), ClientError> {
         let extensions: String = self.config.oauth.extensions.iter().map(|(key, value)| format!("{key}={value}\x01")).collect();
-        let challenge = self.send(format!("n,,\x01auth=Bearer {}\x01{extensions}\x01", token.text.reveal())).await?;
+        let challenge = self.send(format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01")).await?;
         if challenge.is_empty() {
             return Ok(());
         }
         // The broker reports a failure as a challenge, which the client must acknowledge. The response to that has no more detail.
         drop(self.send("\x01".to_owned()).await);
         Err(self.error(format!("the broker rejected the token: {}", token::sanitize(&challenge)), Some(AuthFailure::Token)))
+    }
+
+    /// Sends a signed request, as `AWS_MSK_IAM` or as an OAUTHBEARER token.
+    async fn iam(&mut self, signer: &IamSigner) -> Result<(), ClientError> {
+        let result = match self.config.mechanism {
+            None => self.send(signer.payload()).await.map(drop),
+            Some(_) => self.oauth_bearer(&signer.token()).await,
+        };
+        result.map_err(|error| match error {
+            ClientError::Login { reason, .. } => self.error(signer.explain(&reason), Some(AuthFailure::AwsIam)),
+            error => error,
+        })
     }
 
     async fn send(&mut self, message: String) -> Result<String, ClientError> {

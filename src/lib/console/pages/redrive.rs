@@ -106,7 +106,7 @@ fn with_plan(request: &PageRequest, output: &Output, warnings: &Warnings, use_pl
         config.producer.partitioner = Partitioner::Murmur2;
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(PageError::internal)?;
-    let client = runtime.block_on(Client::connect(config))?;
+    let client = runtime.block_on(Client::connect_with(config, &request.console.config.options))?;
     let endpoint = Endpoint { client: &client, runtime: &runtime };
 
     let mut scanner = Scanner::new(&request.console, &query, output)?;

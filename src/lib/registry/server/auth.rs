@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::error::{ApiError, ApiResult, Code};
 use super::lock;
 use super::permissions::Grants;
-use crate::client::{Client, ClientConfig, ClientError, LoginMechanism, OAuthConfig, Password};
+use crate::client::{Client, ClientConfig, ClientError, ConnectOptions, LoginMechanism, OAuthConfig, Password};
 
 /// How long accepted credentials and allowed operations are not checked again.
 const CACHE_TTL: Duration = Duration::from_secs(60);
@@ -28,6 +28,8 @@ pub struct Authenticator {
     users: Vec<Digest>,
     /// The registry's own connection, which is the template for those of its callers if it uses SASL.
     brokers: ClientConfig,
+    /// Without the registry's password command or IAM identity, which would authenticate any caller.
+    options: ConnectOptions,
     /// By the digest of the `Authorization` header.
     sessions: Mutex<HashMap<Digest, Arc<Session>>>,
     connections: Semaphore,
@@ -53,9 +55,15 @@ struct Session {
 }
 
 impl Authenticator {
-    pub fn new(users: &[Password], brokers: ClientConfig) -> Authenticator {
+    pub fn new(users: &[Password], brokers: ClientConfig, options: &ConnectOptions) -> Authenticator {
         let users = users.iter().map(|user| digest(user.reveal())).collect();
-        Authenticator { users, brokers, sessions: Mutex::default(), connections: Semaphore::new(CONCURRENT_CONNECTIONS_MAX) }
+        Authenticator {
+            users,
+            brokers,
+            options: options.without_credentials(),
+            sessions: Mutex::default(),
+            connections: Semaphore::new(CONCURRENT_CONNECTIONS_MAX),
+        }
     }
 
     pub async fn check(&self, headers: &HeaderMap) -> ApiResult<Caller> {
@@ -113,7 +121,7 @@ impl Authenticator {
         let security = &mut config.security;
         (security.username, security.password) = (credentials.user.clone().unwrap_or_default(), credentials.secret.clone());
         (security.mechanism, security.is_delegated, security.oauth) = (LoginMechanism::of_name(mechanism), false, OAuthConfig::default());
-        match Box::pin(Client::connect(config)).await {
+        match Box::pin(Client::connect_with(config, &self.options)).await {
             Err(error) if error.is_retriable() && !matches!(error, ClientError::NoToken { .. }) => {
                 Err(Code::Store.with("cannot verify the credentials: the brokers are unavailable"))
             }

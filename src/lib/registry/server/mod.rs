@@ -28,7 +28,7 @@ use tokio::task::JoinSet;
 use self::auth::Authenticator;
 use self::routes::AccessPolicy;
 use self::store::Store;
-use crate::client::{Acks, Client, ClientConfig, ClientError, Diagnostics, ErrorCode, Isolation, NewTopic, OffsetReset, Password};
+use crate::client::{Acks, Client, ClientConfig, ClientError, ConnectOptions, ErrorCode, Isolation, NewTopic, OffsetReset, Password};
 use crate::http::ServerTls;
 use crate::types::{CollectMap as _, Offset, TopicName};
 
@@ -42,8 +42,8 @@ const START_BACKOFF: Duration = Duration::from_millis(100);
 pub struct RegistryServerConfig {
     /// The connection to the brokers.
     pub client: ClientConfig,
-    /// Receives the causes of failed connections to the brokers.
-    pub diagnostics: Diagnostics,
+    /// The options of that connection.
+    pub options: ConnectOptions,
     /// The topic that holds the state.
     pub topic: TopicName,
     /// The replication factor if the topic is created. Default: the number of brokers, at most 3.
@@ -91,7 +91,7 @@ impl RegistryServerConfig {
         RegistryServerConfig {
             start_timeout: client.api_timeout,
             client,
-            diagnostics: Diagnostics::default(),
+            options: ConnectOptions::default(),
             topic,
             replicas: None,
             requires_auth,
@@ -124,8 +124,8 @@ impl RegistryServer {
             reader.spawn(Arc::clone(&store).follow().boxed());
             store.reach(end).await.map_err(|error| RegistryStartError::Topic(error.message))?;
             log_warnings(&config, &store).await;
-            let RegistryServerConfig { requires_auth, users, authorizes, read_only, tls, .. } = config;
-            let authenticator = (requires_auth || authorizes).then(|| Authenticator::new(&users, store.client.config().clone()));
+            let RegistryServerConfig { requires_auth, users, authorizes, read_only, tls, options, .. } = config;
+            let authenticator = (requires_auth || authorizes).then(|| Authenticator::new(&users, store.client.config().clone(), &options));
             Ok(RegistryServer { store, policy: AccessPolicy { authenticator, authorizes, read_only }, tls, reader })
         })
     }
@@ -141,7 +141,7 @@ impl RegistryServer {
 }
 
 async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), RegistryStartError> {
-    let (client, name) = (Client::connect_with(store_config(config.client.clone()), &config.diagnostics).await?, &config.topic);
+    let (client, name) = (Client::connect_with(store_config(config.client.clone()), &config.options).await?, &config.topic);
     let topic = match client.refresh_topic(name, false).await {
         Err(ClientError::UnknownTopic { .. }) if config.read_only => {
             return Err(RegistryStartError::Topic(format!("topic '{name}' does not exist, and a read-only registry does not create it")));

@@ -69,8 +69,7 @@ fn change_voters(id: BrokerId, ctx: &Context, change: impl AsyncFn(&Admin, Broke
     let admin = session.client.admin();
     session.block_on(change(&admin, id))?;
     let voters: Vec<i32> = session.block_on(admin.describe_quorum())?.voters.iter().map(|voter| voter.id.get()).collect();
-    let brokers: Vec<String> = session.client.cluster().brokers.values().map(|broker| broker.address.clone()).collect();
-    let local = Home::serving(&brokers);
+    let local = session.local_cluster();
     if let Some(home) = &local {
         session.block_on(save_voters(home, &voters))?;
     }

@@ -5,7 +5,7 @@ use std::num::NonZeroU8;
 use std::time::Duration;
 
 use klog::broker::ServerConfig;
-use klog::client::{ClientConfig, Password};
+use klog::client::Password;
 use klog::registry::{RegistryServer, RegistryServerConfig, ServerTls};
 use klog::toolkit::listeners::parse_listen_address;
 use klog::types::TopicName;
@@ -20,7 +20,7 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
 use crate::process::signals;
-use crate::session;
+use crate::session::{self, SessionConfig};
 
 const USERS_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_USERS";
 
@@ -79,8 +79,7 @@ fn parse_topic(text: &str) -> Result<TopicName, Failure> {
 
 fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let mut config = RegistryServerConfig::new(session::config(ctx)?.client);
-    config.diagnostics = out.hints.diagnostics.clone();
+    let mut config = server_config(session::config(ctx)?);
     if let Some(topic) = args.topic {
         config.topic = topic;
     }
@@ -160,8 +159,7 @@ impl EmbeddedRegistry {
             let flag = flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag));
             return flag.map_or(Ok(None), |flag| Err(Failure::usage(format!("--{flag} needs --registry-listen")).into()));
         };
-        let mut config = RegistryServerConfig::new(client_config(ctx, broker)?);
-        config.diagnostics = ctx.out.hints.diagnostics.clone();
+        let mut config = server_config(client_config(ctx, broker)?);
         config.requires_auth |= broker.requires_authentication();
         add_users(&mut config)?;
         (config.authorizes, config.read_only) = (args.registry_authorize, args.registry_read_only);
@@ -192,25 +190,33 @@ impl EmbeddedRegistry {
     }
 }
 
+fn server_config(session: SessionConfig) -> RegistryServerConfig {
+    let mut config = RegistryServerConfig::new(session.client);
+    config.options = session.options;
+    config
+}
+
 /// Returns the client that `-b` and `-X` describe. Without `-b`, it has no brokers yet and suits the first listener.
-fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<ClientConfig> {
+fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<SessionConfig> {
     let explicit = ctx.connection.explicit_brokers();
     let (brokers, origin) = explicit.unwrap_or(("localhost:0", "this node"));
     let terse = Context { out: Output { verbose: false, ..ctx.out }, ..ctx.clone() };
-    let mut client = session::config_for_brokers(&terse, brokers, origin)?.client;
+    let mut config = session::config_for_brokers(&terse, brokers, origin)?;
+    let SessionConfig { client, options, .. } = &mut config;
     let security = &mut client.security;
     if explicit.is_none() {
         client.bootstrap_servers.clear();
         let listener = broker.client_security();
         (security.tls, security.login, security.mechanism) = (listener.tls, listener.login, security.mechanism.or(listener.mechanism));
     }
-    if security.login && security.username.is_empty() && security.password.reveal().is_empty() && security.oauth.endpoint.is_none() {
+    let has_secret = !security.password.reveal().is_empty() || security.oauth.endpoint.is_some() || options.supplies_credentials(security);
+    if security.login && security.username.is_empty() && !has_secret {
         let missing = Failure::usage("--registry-listen: the registry needs a user, because the listener requires SASL");
         let user = broker.first_user.as_ref().ok_or(missing.hint("pass --first-user, or -X sasl.username=NAME with KLOG_SASL_PASSWORD"))?;
         (security.username, security.password) = (user.name.clone(), user.password.clone());
     }
     security.check_files()?;
-    Ok(client)
+    Ok(config)
 }
 
 fn add_users(config: &mut RegistryServerConfig) -> Result<(), Failure> {

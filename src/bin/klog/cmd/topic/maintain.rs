@@ -1,7 +1,7 @@
 //! `klog topic compact` and `klog topic expire`: run a topic's background work now, on a local cluster.
 
 use klog::client::ClientError;
-use klog::cluster::{ClusterError, Home, LogAction, maintain_logs};
+use klog::cluster::{ClusterError, LogAction, maintain_logs};
 use klog::toolkit::topic_config::policy_of;
 use klog::types::TopicName;
 use serde_json::json;
@@ -45,8 +45,9 @@ pub fn expire_command() -> Subcommand {
 fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<()> {
     let (out, name) = (ctx.out, TopicName::new(&args.topic).map_err(ClientError::from)?);
     let (verb, needed_policy) = if action == LogAction::Compact { ("compact", "compact") } else { ("expire", "delete") };
-    let brokers = session::config(ctx)?.client.bootstrap_servers;
-    let Some(home) = Home::serving(&brokers) else {
+    let config = session::config(ctx)?;
+    let Some(home) = config.local_cluster() else {
+        let brokers = config.client.bootstrap_servers;
         let message = format!("'klog topic {verb}' works only on a running local cluster, and {} is not one", brokers.join(","));
         return Err(Failure::failed("not_local", message).hint("start one with 'klog cluster up', or see 'klog cluster list'").into());
     };

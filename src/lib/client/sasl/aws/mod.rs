@@ -1,0 +1,107 @@
+//! IAM authentication to Amazon MSK, as the mechanism `AWS_MSK_IAM` or as an OAUTHBEARER token. Both carry a presigned request.
+
+mod credentials;
+mod signature;
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jiff::Timestamp;
+use serde_json::{Map, Value};
+
+pub use self::credentials::AwsCredentials;
+use super::cache::SecretCache;
+use crate::client::{ClientError, ConnectOptions};
+
+/// The name of the SASL mechanism.
+pub const MSK_IAM: &str = "AWS_MSK_IAM";
+const PAYLOAD_VERSION: &str = "2020_10_22";
+const USER_AGENT: &str = concat!("klog/", env!("CARGO_PKG_VERSION"));
+const NO_REGION: &str = "the broker's host name does not contain an AWS region: set sasl.aws.region or AWS_REGION";
+
+/// The `sasl.aws.*` properties. Each is empty if it is not set.
+#[derive(Clone, Debug, Default)]
+pub struct AwsConfig {
+    pub profile: String,
+    pub region: String,
+    pub role_arn: String,
+    pub external_id: String,
+    pub session_name: String,
+    pub sts_region: String,
+    /// The output of the AWS CLI.
+    cache: Arc<SecretCache>,
+}
+
+/// Signs the authentication to one broker.
+pub struct IamSigner {
+    pub credentials: AwsCredentials,
+    /// The advertised host, even if the connection goes through a tunnel.
+    host: String,
+    region: String,
+    region_source: &'static str,
+}
+
+impl AwsConfig {
+    /// Returns `None` for a URL, because the AWS CLI would replace such an argument with the content of a file or a web page.
+    pub fn set(&mut self, field: fn(&mut AwsConfig) -> &mut String, value: &str) -> Option<()> {
+        (!value.contains("://") && !value.contains(char::is_control))
+            .then(|| (*field(self), self.cache) = (value.to_owned(), Arc::default()))
+    }
+}
+
+impl IamSigner {
+    /// Finds the region and the credentials for the broker at `address` (`host:port`).
+    pub async fn new(address: &str, options: &ConnectOptions) -> Result<IamSigner, ClientError> {
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
+        let regions = [
+            (Some(options.aws.region.clone()).filter(|region| !region.is_empty()), "sasl.aws.region"),
+            (variable("AWS_REGION"), "AWS_REGION"),
+            (host.to_ascii_lowercase().rsplit('.').find(|label| is_region(label)).map(str::to_owned), "the host name"),
+            (variable("AWS_DEFAULT_REGION"), "AWS_DEFAULT_REGION"),
+        ];
+        let found = regions.into_iter().find_map(|(region, source)| Some((region?, source)));
+        let (region, region_source) = found.ok_or(ClientError::Usage(NO_REGION))?;
+        Ok(IamSigner { credentials: AwsCredentials::find(options).await?, host, region, region_source })
+    }
+
+    /// Returns the client's message for `AWS_MSK_IAM`: the presigned request as JSON, with lowercase keys.
+    pub fn payload(&self) -> String {
+        let parameters = signature::presign(&self.credentials, &self.host, &self.region, Timestamp::now());
+        let fields = [("version", PAYLOAD_VERSION), ("host", &self.host), ("user-agent", USER_AGENT)];
+        let mut payload = Map::new();
+        for (name, value) in parameters.iter().map(|(name, value)| (*name, value.as_str())).chain(fields) {
+            payload.insert(name.to_ascii_lowercase(), value.into());
+        }
+        Value::Object(payload).to_string()
+    }
+
+    /// Returns the OAUTHBEARER token: a presigned URL in base64.
+    pub fn token(&self) -> String {
+        let host = format!("kafka.{}.amazonaws.com", self.region);
+        let mut parameters = signature::presign(&self.credentials, &host, &self.region, Timestamp::now());
+        parameters.push(("User-Agent", USER_AGENT.to_owned()));
+        URL_SAFE_NO_PAD.encode(format!("https://{host}/?{}", signature::query(&parameters)))
+    }
+
+    /// Adds the identity and the region to the reason of a rejection, and removes the session token if the broker quotes it.
+    pub fn explain(&self, reason: &str) -> String {
+        let IamSigner { credentials, region, region_source, .. } = self;
+        let reason = match credentials.session_token.as_ref().map(|token| token.reveal()) {
+            Some(token) => reason.replace(token, "…").replace(&signature::encode(token), "…"),
+            None => reason.to_owned(),
+        };
+        format!("{reason} (credentials from {}, region {region} from {region_source})", credentials.source)
+    }
+}
+
+/// Returns whether a DNS label looks like `eu-west-1` or `us-gov-east-1`.
+fn is_region(label: &str) -> bool {
+    let parts: Vec<&str> = label.split('-').collect();
+    let [_, .., direction, number] = parts[..] else { return false };
+    ["north", "south", "east", "west", "central"].iter().any(|word| direction.starts_with(word)) && number.parse::<u8>().is_ok()
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
