@@ -167,7 +167,7 @@ fn log_dir_locked_by_kafka_is_rejected() {
     fs::create_dir_all(data.join("t-0")).unwrap();
     File::create(data.join("t-0/00000000000000000000.log")).unwrap();
     let lock = File::create(data.join(".lock")).unwrap();
-    let whole = libc::flock { l_type: libc::F_WRLCK as i16, l_whence: libc::SEEK_SET as i16, l_start: 0, l_len: 0, l_pid: 0 };
+    let whole = libc::flock { l_type: libc::F_WRLCK as _, l_whence: libc::SEEK_SET as i16, l_start: 0, l_len: 0, l_pid: 0 };
     fcntl(&lock, FcntlArg::F_SETLK(&whole)).unwrap();
     let output = log(&["repair", data.to_str().unwrap(), "-y"]);
     assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("a broker is using"), "{output:?}");

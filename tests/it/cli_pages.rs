@@ -148,6 +148,7 @@ echo "got $LINE <$last>"
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn bash_completes_subcommands_flags_and_names() {
     check_completion(
         &["bash", "--norc", "-i"],
@@ -157,11 +158,13 @@ fn bash_completes_subcommands_flags_and_names() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn fish_completes_subcommands_flags_and_names() {
     check_completion(&["fish", "--no-config", "-i"], "source $SCRIPTS/klog.fish", &[]);
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn zsh_completes_subcommands_flags_and_names() {
     check_completion(&["zsh", "-f", "-i"], "fpath=($SCRIPTS $fpath); autoload -U compinit; compinit -u -D", &[]);
 }

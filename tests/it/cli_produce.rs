@@ -6,8 +6,6 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::time::Duration;
 
-use nix::fcntl::OFlag;
-use nix::pty::{grantpt, posix_openpt, ptsname_r, unlockpt};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -216,13 +214,17 @@ fn producer_names_the_leaderless_partition() {
     writer.wait().unwrap();
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn terminal_hangup_aborts_the_transaction() {
+    use nix::fcntl::OFlag;
+    use nix::pty::{grantpt, posix_openpt, unlockpt};
+    use std::os::unix::fs::OpenOptionsExt as _;
     let node = node_with_topic();
     let mut keyboard = posix_openpt(OFlag::O_RDWR | OFlag::O_NOCTTY | OFlag::O_CLOEXEC).unwrap();
     grantpt(&keyboard).and_then(|()| unlockpt(&keyboard)).unwrap();
     // It is not a controlling terminal, so no SIGHUP arrives. A shell would forward SIGHUP only after the input has ended.
-    let terminal = File::options().read(true).custom_flags(OFlag::O_NOCTTY.bits()).open(ptsname_r(&keyboard).unwrap()).unwrap();
+    let terminal = File::options().read(true).custom_flags(OFlag::O_NOCTTY.bits()).open(nix::pty::ptsname_r(&keyboard).unwrap()).unwrap();
     let child = writer(&node, &["--txn", "id"]).stdin(terminal).spawn().unwrap();
     keyboard.write_all(b"a\n").unwrap();
     wait_until_written(&node);
@@ -283,6 +285,7 @@ fn signal_interrupts_opening_a_named_pipe() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn stdout_write_error_does_not_hide_committed_records() {
     let (node, input) = (node_with_topic(), input_of(5));
     for shown in [&["-T"][..], &["--report", "%o"]] {

@@ -85,6 +85,7 @@ impl Worker {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn only_records_that_were_read_from_stdout_are_accepted() {
     let shell = Shell::with_records(3000);
     shell.check("take -c 2", "1\n2\n");

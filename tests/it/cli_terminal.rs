@@ -247,6 +247,7 @@ fn script(sandbox: &Sandbox, script: &str) -> Terminal {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn ctrl_c_also_stops_the_calling_script() {
     let sandbox = Sandbox::with_nodes(1);
     std::fs::write(sandbox.path("lines"), lines(1..=1000)).unwrap();
@@ -260,6 +261,7 @@ fn ctrl_c_also_stops_the_calling_script() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn cluster_run_leaves_sigquit_to_its_command() {
     let inner = r#"n=0; trap "echo heard \$((++n))" QUIT; echo waiting; while [ $n -lt 2 ]; do read -t 0.05; done; exit 7"#;
     let sandbox = Sandbox::new();

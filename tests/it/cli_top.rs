@@ -93,6 +93,7 @@ fn top_shows_rates_and_restores_the_terminal() {
 
 /// Otherwise input meant for the shell would act on nodes.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn top_can_be_suspended() {
     let node = Node::start();
     let script = format!("set -m; \"$0\" top -b {}; echo \"stopped: $?\"; read go; fg", node.address());

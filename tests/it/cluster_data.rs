@@ -154,7 +154,7 @@ fn secrets_are_not_readable_by_other_users() {
     let sandbox = Sandbox::new();
     let up = format!("up -d -n 1 --port auto --set ssl.key.password=sesame --data {}", sandbox.path("data").display());
     sandbox.cluster(&up).assert_success();
-    assert!(!fs::read_to_string(format!("/proc/{}/cmdline", sandbox.nodes()[0])).unwrap().contains("sesame"));
+    assert!(!klog::os::sys::command_line(sandbox.nodes()[0].as_raw()).concat().contains("sesame"));
     assert_eq!(fs::metadata(sandbox.path("data/node-1/klog-quorum")).unwrap().mode() & 0o077, 0);
     assert!(!sandbox.cluster(&up).assert_success().stderr.contains("restart"), "the node already has this config");
 }

@@ -409,6 +409,7 @@ fn second_signal_kills_the_nodes_immediately() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn interrupted_up_leaves_nothing_behind() {
     let sandbox = Sandbox::new();
     // Create the cluster's directory first, so that its lock can be held before the cluster exists.

@@ -103,6 +103,7 @@ fn stopping_node_does_not_count_as_running() {
 
 /// In `( flock 9; klog cluster up -d ) 9>lock`, the lock must be released when the script ends.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn nodes_inherit_no_file_descriptors() {
     let sandbox = Sandbox::new();
     let file = sandbox.path("lock");
@@ -217,6 +218,7 @@ fn node_writes_a_marker_file_while_loading_logs() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn foreground_cluster_stops_even_if_stdout_is_full() {
     let sandbox = Sandbox::new();
     let mut up = sandbox.command(&["cluster", "up", "-n", "1", "--port", "auto"]);
@@ -493,6 +495,7 @@ fn run_puts_only_klog_on_the_path_and_rejects_a_nested_up() {
 
 /// The run keeps monitoring the nodes, because it is not terminating the command itself.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn ctrl_c_reaches_only_the_command() {
     // The shell waits for a subshell, because a trap that fires just before its own `read` would not interrupt that.
     let script =

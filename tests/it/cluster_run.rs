@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use assert_cmd::assert::OutputAssertExt;
+use klog::os::sys;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
@@ -28,24 +29,14 @@ fn is_empty(dir: &Path) -> bool {
 /// Finds the node processes by their command line, which mentions `dir`.
 fn nodes_of(dir: &Path) -> Vec<Pid> {
     let dir = dir.to_str().unwrap();
-    fs::read_dir("/proc")
-        .unwrap()
-        .filter_map(|entry| {
-            let path = entry.ok()?.path();
-            let pid = path.file_name()?.to_str()?.parse().ok()?;
-            // A process may be gone by now.
-            fs::read_to_string(path.join("cmdline")).ok()?.contains(dir).then_some(Pid::from_raw(pid))
-        })
-        .collect()
+    sys::all_pids().filter(|pid| sys::command_line(*pid).iter().any(|arg| arg.contains(dir))).map(Pid::from_raw).collect()
 }
 
 /// Finds all descendants of a run by the `TMPDIR` in their environment.
 fn started_by(temporary: &Path) -> Vec<String> {
     let variable = format!("TMPDIR={}", temporary.to_str().unwrap());
-    let has =
-        |path: &Path| fs::read(path.join("environ")).is_ok_and(|all| all.split(|byte| *byte == 0).any(|one| one == variable.as_bytes()));
-    let processes = fs::read_dir("/proc").unwrap().filter_map(|entry| Some(entry.ok()?.path()));
-    processes.filter(|path| has(path)).filter_map(|path| fs::read_to_string(path.join("cmdline")).ok()).collect()
+    let descendants = sys::all_pids().filter(|pid| sys::variables(*pid).any(|pair| pair == variable.as_bytes()));
+    descendants.map(|pid| sys::command_line(pid).iter().flat_map(|arg| [arg.as_str(), "\0"]).collect()).collect()
 }
 
 /// A run whose command waits for the end of its input.
@@ -146,6 +137,7 @@ fn inherited_descriptor_above_the_limit_does_not_prevent_startup() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn inherited_signal_dispositions_affect_neither_exit_code_nor_nodes() {
     let temporary = tempfile::tempdir().unwrap();
     let script = r#"grep -q 'SigBlk:.0*$' /proc/$(klog cluster status --no-headers | cut -f 2)/status && exit 7"#;

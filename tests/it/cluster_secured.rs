@@ -14,6 +14,7 @@ pub fn up_from(sandbox: &Sandbox, yaml: &str) -> CommandOutput {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn every_subcommand_works_with_tls_sasl_and_acls() {
     let sandbox = Sandbox::new();
     sandbox
@@ -50,6 +51,7 @@ fn every_subcommand_works_with_tls_sasl_and_acls() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn credentials_are_private_and_security_outlasts_the_state_file() {
     let (sandbox, outsider) = (Sandbox::new(), Sandbox::new());
     let up = sandbox.cluster("up -d -n 1 --port auto --tls --sasl SCRAM-SHA-256 --expose 127.0.0.2").assert_success();
@@ -184,6 +186,7 @@ for host in 192.0.2.9 0.0.0.0 192.0.2 yes; do "$0" cluster run -n 1 --expose $ho
 "#;
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_container_reaches_only_an_exposed_cluster() {
     let sandbox = Sandbox::new();
     let run = |script: &str| {

@@ -131,6 +131,7 @@ fn a_temporary_cluster_survives_a_reset_and_a_restore() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn an_interrupted_restore_leaves_the_old_state_or_the_new_one() {
     let sandbox = start(2, "topics: {orders: {partitions: 1, replicas: 2}}");
     let library = sandbox.path("kill.so");

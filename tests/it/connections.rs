@@ -41,9 +41,7 @@ fn create_quiet_topic(node: &Node) {
 
 /// Counts the node's open sockets.
 fn sockets_count(node: &Node) -> usize {
-    let descriptors = fs::read_dir(format!("/proc/{}/fd", node.pid())).unwrap();
-    let is_socket = |path: std::path::PathBuf| fs::read_link(path).is_ok_and(|to| to.to_string_lossy().starts_with("socket:"));
-    descriptors.filter(|one| is_socket(one.as_ref().unwrap().path())).count()
+    klog::os::sys::sockets_of(node.pid().cast_signed()).len()
 }
 
 #[test]
@@ -191,6 +189,7 @@ fn client_stalled_mid_request_does_not_hold_request_memory() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn request_memory_limit_covers_previously_read_requests() {
     let node = Node::start_with(&["--set", "queued.max.request.bytes=1000000"]);
     let mut clients = [(); 5].map(|()| RawConnection::connect(node.address()).unwrap());

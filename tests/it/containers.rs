@@ -349,6 +349,7 @@ fn a_file_cannot_override_which_clients_a_variable_trusts() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn derived_listeners_use_the_host_of_the_listen_flag() {
     let variables = "KAFKA_HOST_NAME=127.0.0.2
         KAFKA_ADVERTISED_LISTENERS=A://localhost:%0,B://localhost:%1

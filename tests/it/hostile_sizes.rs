@@ -157,6 +157,7 @@ fn expensive_variants(node: &Node, api: Api, version: i16, mut request: &str) ->
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn no_small_request_allocates_much_memory() {
     let messages = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance/messages.txt")).unwrap();
     let node = node();

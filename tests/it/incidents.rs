@@ -3,7 +3,6 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
-use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -115,8 +114,10 @@ fn failed_authentication_is_logged_without_the_user_name() {
 #[test]
 fn node_stops_even_if_stderr_is_blocked() {
     let (sandbox, (_unread, mut stderr)) = (Sandbox::new(), std::io::pipe().unwrap());
-    let bytes_len = fcntl(&stderr, FcntlArg::F_GETPIPE_SZ).unwrap();
-    stderr.write_all(&vec![b'\n'; usize::try_from(bytes_len).unwrap()]).unwrap();
+    // Fill the pipe, whatever its capacity.
+    rustix::io::ioctl_fionbio(&stderr, true).unwrap();
+    while stderr.write(b"\n").is_ok() {}
+    rustix::io::ioctl_fionbio(&stderr, false).unwrap();
     let mut serve = sandbox.command(&["serve", "--listen", "127.0.0.1:0", "--json", "--data"]);
     serve.arg(sandbox.path("data")).args(SASL_ARGS).envs([PASSWORD]).stdout(Stdio::piped()).stderr(stderr);
     let mut node = serve.spawn().unwrap();

@@ -49,6 +49,7 @@ mod cluster_faults;
 mod cluster_load;
 mod cluster_local;
 mod cluster_membership;
+#[cfg(target_os = "linux")]
 mod cluster_network;
 mod cluster_restart;
 mod cluster_run;
@@ -67,6 +68,7 @@ mod damage;
 mod docs;
 mod examples;
 mod expensive_batches;
+#[cfg(target_os = "linux")]
 mod full_disk;
 mod golden;
 mod golden_records;
@@ -90,6 +92,7 @@ mod mixed_configs;
 mod moved_partitions;
 mod oauth;
 mod other_users;
+#[cfg(target_os = "linux")]
 mod packaging;
 mod peers;
 mod produce_fetch;
@@ -104,6 +107,7 @@ mod serve;
 mod share_groups;
 mod stale_replicas;
 mod support;
+#[cfg(target_os = "linux")]
 mod syscall_faults;
 mod terminal;
 mod throttle;

@@ -146,6 +146,7 @@ fn has_read_all(node: &Node) -> bool {
 
 /// Batches of this size are buffered for coalescing if the next request has already arrived.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn coalesced_batches_leave_no_files_open() {
     let data = tempfile::tempdir().unwrap();
     let node = node(data.path(), &[]);

@@ -14,7 +14,6 @@ use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions, ProducerStamp, split_batches};
-use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::libc::O_NONBLOCK;
 use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
@@ -97,7 +96,7 @@ fn fetch_returns_produced_bytes_at_every_size() {
             assert_eq!(without_leader_fields(&records(&response)), want[from..], "round {round}");
         }
         file.sync_all().unwrap();
-        posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).unwrap();
+        klog::os::sys::evict(&file, 0..1 << 40);
     }
 }
 
@@ -385,7 +384,7 @@ fn fetch_and_list_offsets_read_records_outside_the_page_cache() {
     let node = Node::open(dir.path(), &[]);
     let mut raw = RawConnection::connect(node.address()).unwrap();
     let file = File::open(node.data().join("t-0/00000000000000000000.log")).unwrap();
-    let evict = || posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).unwrap();
+    let evict = || klog::os::sys::evict(&file, 0..1 << 40);
     for (from, max_wait_ms, count) in [(50u8, 0, 1u8), (10, 50_000, 1), (30, 0, 40)] {
         evict();
         let response = raw.call(11, &FetchRequest { max_bytes: i32::from(count) * 20_100, ..fetch("t", from.into(), 1, max_wait_ms) });

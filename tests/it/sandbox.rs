@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::thread;
 
+use klog::os::sys;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -105,15 +106,8 @@ impl Sandbox {
     /// Finds the `klog serve` processes whose command line mentions this sandbox.
     pub fn nodes(&self) -> Vec<Pid> {
         let dir = self.dir.path().to_str().unwrap();
-        fs::read_dir("/proc")
-            .unwrap()
-            .filter_map(|entry| {
-                let path = entry.ok()?.path();
-                let pid = path.file_name()?.to_str()?.parse().ok()?;
-                let line = fs::read_to_string(path.join("cmdline")).ok()?;
-                (line.contains("\0serve\0") && line.contains(dir)).then_some(Pid::from_raw(pid))
-            })
-            .collect()
+        let is_node = |args: Vec<String>| args.iter().any(|arg| arg == "serve") && args.iter().any(|arg| arg.contains(dir));
+        sys::all_pids().filter(|pid| is_node(sys::command_line(*pid))).map(Pid::from_raw).collect()
     }
 
     /// Returns `klog cluster status --json`, retrying until every node that is not hidden or isolated has responded.

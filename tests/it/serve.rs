@@ -59,6 +59,7 @@ fn every_shutdown_signal_stops_the_node_cleanly() {
 
 /// Clients do not depend on the ready line.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn node_serves_even_if_stdout_is_unwritable() {
     let dir = tempfile::tempdir().unwrap();
     let full = fs::File::options().write(true).open("/dev/full").unwrap();
@@ -365,6 +366,7 @@ fn oversized_rack_is_truncated_for_old_versions() {
 
 /// Each malloc arena keeps freed memory and reserves 64 MiB of address space, so the virtual size counts them.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn many_threads_share_few_malloc_arenas() {
     let data = tempfile::tempdir().unwrap();
     let node = Node::open_with_env(data.path(), &[], ("TOKIO_WORKER_THREADS", "16"));
@@ -375,6 +377,7 @@ fn many_threads_share_few_malloc_arenas() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn listen_backlog_holds_hundreds_of_connections() {
     let allowed: usize = fs::read_to_string("/proc/sys/net/core/somaxconn").map_or(128, |text| text.trim().parse().unwrap());
     let node = Node::start();

@@ -206,6 +206,7 @@ fn a_follower_deletes_only_what_its_leader_has_deleted() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_leader_whose_clock_jumps_ahead_deletes_nothing() {
     let cluster = Cluster::start("", "--set offsets.retention.check.interval.ms=100");
     let (library, flag) = (cluster.0.path("skew.so"), cluster.0.path("skewed"));

@@ -9,6 +9,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use klog::os::sys;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
@@ -17,9 +18,7 @@ use tempfile::TempDir;
 
 /// Whether this process, and so its children, inherited `signal` as ignored: SIGHUP under `nohup`, or SIGINT in a script's background job.
 pub fn is_signal_ignored(signal: Signal) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
-    u64::from_str_radix(ignored.trim(), 16).unwrap() >> (signal as i32 - 1) & 1 != 0
+    sys::ignores_signal(Pid::this().as_raw(), signal)
 }
 
 /// The signals that stop a command gracefully. SIGHUP is left out if it is ignored, because the command then keeps running.
@@ -168,7 +167,7 @@ impl Node {
 
     /// Resident anonymous memory, which excludes mapped log files.
     pub fn private_kib(&self) -> u64 {
-        self.status_kib("RssAnon:")
+        sys::memory_use(Some(self.pid().cast_signed())).unwrap().private_bytes.unwrap() >> 10
     }
 
     /// Runs `work` and returns how much the node's peak resident memory grew, in KiB.

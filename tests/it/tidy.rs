@@ -23,7 +23,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("share", &["types", "wire", "config"]),
     ("partition", &["types", "os", "wire", "log", "replica", "controller"]),
     ("inspect", &["types", "os", "wire", "log", "raft"]),
-    ("client", &["types", "wire", "config", "access"]),
+    ("client", &["types", "os", "wire", "config", "access"]),
     (
         "broker",
         &[
@@ -44,8 +44,8 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "client",
         ],
     ),
-    ("toolkit", &["types", "config", "schema", "client"]),
-    ("http", &["client"]),
+    ("toolkit", &["types", "os", "config", "schema", "client"]),
+    ("http", &["os", "client"]),
     ("registry", &["types", "config", "schema", "client", "http"]),
     ("cluster", &["types", "os", "wire", "config", "fault", "log", "client", "broker"]),
     ("console", &["types", "os", "schema", "client", "http", "registry", "toolkit", "cluster"]),
@@ -53,13 +53,45 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
 ];
 /// The library modules that the binary may import.
 const BINARY_MAY_IMPORT: &[&str] =
-    &["types", "config", "client", "broker", "cluster", "inspect", "toolkit", "schema", "registry", "console"];
+    &["types", "os", "config", "client", "broker", "cluster", "inspect", "toolkit", "schema", "registry", "console"];
 /// The modules of the binary. Each may import only those before it.
 const BINARY_ORDER: &[&str] = &["error", "args", "output", "context", "process", "session", "command", "cmd", "cli", "main"];
 /// The state machines. They use no clock, no threads and no hash-dependent iteration order.
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn", "share"];
 /// Modules in which futures may be awaited.
 const ASYNC: &[&str] = &["client", "broker", "cluster", "toolkit", "http", "registry", "console"];
+/// Parts of names that exist only on some systems. `.ci/macos` finds any others, but takes minutes.
+const SYSTEM_SPECIFIC: &[&str] = &[
+    "target_os",
+    "target_env",
+    "target_vendor",
+    "os::linux",
+    "os::macos",
+    "pidfd",
+    "signalfd",
+    "epoll",
+    "prctl",
+    "ptracer",
+    "death_signal",
+    "fallocate",
+    "fadvise",
+    "sendfile64",
+    "syncfs",
+    "statfs",
+    "sysinfo",
+    "ReadWriteFlags",
+    "setpipe_size",
+    "RDHUP",
+    "si_code",
+    "MsgFlags::MSG_NOSIGNAL",
+    "MSG_MORE",
+    "TcpCork",
+    "TcpCongestion",
+    "TcpKeepIdle",
+    "TcpUserTimeout",
+    "tcp_user_timeout",
+    "AcceptConn",
+];
 const LINES_MAX: usize = 800;
 
 /// A Rust source file.
@@ -292,6 +324,19 @@ fn tidy_banned_constructs_are_absent() {
         let sleeps = ["sleep(", "park_timeout("].iter().any(|call| source.text.contains(call));
         if sleeps && source.path != "tests/it/tidy.rs" && !source.path.starts_with("tests/it/support") {
             bad.push(format!("{}: tests don't sleep: wait on a condition with a deadline", source.path));
+        }
+    }
+    assert_none(bad);
+}
+
+#[test]
+fn tidy_only_os_is_system_specific() {
+    let mut bad = Vec::new();
+    for source in sources("src").iter().filter(|source| source.module != "os") {
+        SYSTEM_SPECIFIC.iter().for_each(|name| source.ban(name, "is system-specific: add a function to os/sys/", &mut bad));
+        for (line, (number, _)) in source.text.lines().zip(&source.code).filter(|(_, (_, code))| code.contains('"')) {
+            let found = ["\"/proc", "\"/sys", "feature = \"portable\""].into_iter().filter(|text| line.contains(text));
+            bad.extend(found.map(|text| format!("{}:{number}: `{text}` is system-specific: add a function to os/sys/", source.path)));
         }
     }
     assert_none(bad);

@@ -228,7 +228,8 @@ pub fn ignore_broken_pipe(written: io::Result<()>) -> io::Result<()> {
 
 /// Returns whether the other end of a pipe or socket is closed, without reading or writing.
 pub fn is_peer_closed(pipe: &impl AsFd) -> bool {
-    let mut fds = [PollFd::new(pipe, PollFlags::empty())];
+    // macOS reports a hangup only together with a requested event.
+    let mut fds = [PollFd::new(pipe, PollFlags::OUT)];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };
     poll(&mut fds, Some(&now)).is_ok() && fds[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
 }

@@ -183,7 +183,7 @@ fn reject_self_connection(stream: TcpStream) -> io::Result<TcpStream> {
 
 fn set_socket_options(stream: &TcpStream, config: &ClientConfig) -> io::Result<()> {
     setsockopt(stream, sockopt::KeepAlive, &config.keeps_alive)?;
-    setsockopt(stream, sockopt::TcpKeepIdle, &KEEPALIVE_IDLE_S)?;
+    crate::os::sys::set_keepalive_idle(stream, KEEPALIVE_IDLE_S)?;
     stream.set_nodelay(true)
 }
 
@@ -276,6 +276,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
     async fn a_self_connection_is_refused_and_frees_its_port() {
         let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
         // No other test takes ports at this address.
@@ -292,6 +293,6 @@ mod tests {
         let stream = TcpStream::connect(listener.local_addr().expect("is bound")).await.expect("connects");
         set_socket_options(&stream, &ClientConfig::default()).expect("is a socket");
         assert_eq!(nix::sys::socket::getsockopt(&stream, sockopt::KeepAlive), Ok(true));
-        assert!(nix::sys::socket::getsockopt(&stream, sockopt::TcpKeepIdle).is_ok_and(|seconds| seconds < 240));
+        assert!(rustix::net::sockopt::tcp_keepidle(&stream).is_ok_and(|idle| idle.as_secs() < 240));
     }
 }

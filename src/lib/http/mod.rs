@@ -89,7 +89,7 @@ async fn serve_within(limits: Limits, listener: TcpListener, tls: Option<ServerT
 async fn serve_connection(limits: Limits, stream: TcpStream, tls: Option<ServerTls>, router: Router, mut close: watch::Receiver<()>) {
     // The connection also works without these options.
     let _ = stream.set_nodelay(true);
-    let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, WRITE_TIMEOUT_MS);
+    let _ = crate::os::sys::set_unacknowledged_timeout(&stream, WRITE_TIMEOUT_MS);
     let stream: Box<dyn Transport> = match tls {
         None => Box::new(stream),
         Some(tls) => match timeout(limits.head_timeout, tls.0.accept(stream)).await {

@@ -20,11 +20,11 @@ use std::os::fd::AsFd as _;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use memmap2::{Advice, MmapMut, MmapOptions};
-use nix::fcntl::{FallocateFlags, posix_fallocate};
 use nix::sys::uio::pwritev;
 
 use super::budget::{BudgetGuard, DESCRIPTORS, MAPPINGS, ResourceBudget};
 use super::durable::is_unsupported;
+use super::sys::{self, FileLength};
 use super::{FullLen, LogFile};
 
 /// The maximum size of a window, in bytes.
@@ -134,9 +134,8 @@ impl Window {
     /// Allocates and maps the pages of `from..end`. The file must have no data at or after `from`.
     fn open(file: &LogFile, from: u64, end: u64) -> io::Result<Window> {
         let (start, whole) = (from / PAGE * PAGE, from.next_multiple_of(PAGE));
-        let signed = |n: u64| i64::try_from(n).map_err(io::Error::other);
         // Writing to a hole on a full disk would raise SIGBUS, so allocate now and fail here.
-        posix_fallocate(file.file.as_fd(), signed(start)?, signed(end - start)?)?;
+        sys::allocate_or_write(&file.file, start..end)?;
         let filled = end - start >= FILLED_WINDOW_BYTES_MIN;
         if filled {
             fill(file, whole, end)?;
@@ -149,7 +148,7 @@ impl Window {
         if filled {
             let skipped = usize::try_from(whole - start).map_err(io::Error::other)?;
             // This is only a hint. The append faults in any page that it misses.
-            let _ = map.advise_range(Advice::PopulateWrite, skipped, len - skipped);
+            sys::prefault(&map, skipped);
         } else {
             // Otherwise the first fault reads ahead and zeroes the whole window, which a slow partition may never use.
             let _ = map.advise(Advice::Random);
@@ -219,8 +218,8 @@ impl Appender {
     /// `bytes_max` is the approximate size at which the file will be closed. Preallocation stops before it, because freeing a tail blocks
     /// on a busy disk.
     pub fn new(file: Arc<LogFile>, end: u64, bytes_max: u64) -> Appender {
-        let has_windows = !file.is_copied_on_write();
-        let pads_from = (has_windows && file.has_large_folios()).then_some(end + UNPADDED_BYTES);
+        let has_windows = !sys::is_copied_on_write(&file.file);
+        let pads_from = (has_windows && sys::has_large_folios(&file.file)).then_some(end + UNPADDED_BYTES);
         Appender {
             file,
             has_windows,
@@ -334,14 +333,17 @@ impl Appender {
             return Ok(());
         }
         self.check_length();
-        let signed = |n: u64| i64::try_from(n).map_err(io::Error::other);
-        let (file, from) = (self.file.file.as_fd(), self.reserved.max(self.end));
+        let from = self.reserved.max(self.end);
         let ahead = if self.appends < COLD_APPENDS { 0 } else { self.end.min(RESERVED_BYTES_MAX) };
         let to = (end + ahead).min(self.windows_end).max(end);
-        self.reserved = if self.file.allocate(FallocateFlags::empty(), from..to).is_ok() {
+        self.reserved = if self.file.allocate(FileLength::Extend, from..to).is_ok() {
             to
         } else {
-            posix_fallocate(file, signed(from)?, signed(end - from)?)?;
+            match sys::allocate_or_write(&self.file.file, from..end) {
+                // The append follows at once, so it overwrites the zeros in the page cache and needs no further space.
+                Err(error) if is_unsupported(&error) => fill(&self.file, from, end)?,
+                allocated => allocated?,
+            }
             end
         };
         Ok(())
@@ -500,7 +502,7 @@ impl Appender {
         self.cut_tail()?;
         let Some(last) = self.end.checked_sub(1) else { return Ok(()) };
         // Allocating the last byte makes ext4 journal the length now instead of at writeback.
-        match posix_fallocate(self.file.file.as_fd(), i64::try_from(last).map_err(io::Error::other)?, 1).map_err(io::Error::from) {
+        match sys::allocate_or_write(&self.file.file, last..self.end) {
             Err(error) if is_unsupported(&error) => Ok(()),
             result => result,
         }

@@ -6,19 +6,16 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use rustix::process::{Resource, getrlimit};
+use super::sys;
 
 /// The Linux default of `vm.max_map_count`.
 const MAPPINGS_MAX_DEFAULT: u64 = 65_530;
 
 /// The budget for segment files and client sockets. A quarter of the limit is left for short-lived descriptors.
-pub static DESCRIPTORS: ResourceBudget = ResourceBudget::new(|| getrlimit(Resource::Nofile).current.map_or(u64::MAX, |most| most / 4 * 3));
+pub static DESCRIPTORS: ResourceBudget = ResourceBudget::new(|| sys::descriptor_limit().map_or(u64::MAX, |most| most / 4 * 3));
 
 /// The budget for append windows and mapped indexes, which is half of `vm.max_map_count`.
-pub static MAPPINGS: ResourceBudget = ResourceBudget::new(|| {
-    let set = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok().and_then(|text| text.trim().parse().ok());
-    set.unwrap_or(MAPPINGS_MAX_DEFAULT) / 2
-});
+pub static MAPPINGS: ResourceBudget = ResourceBudget::new(|| sys::mappings_max().unwrap_or(MAPPINGS_MAX_DEFAULT) / 2);
 
 /// A budget for a resource that the system limits per process.
 #[derive(Debug)]

@@ -6,10 +6,9 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use nix::fcntl::{FallocateFlags, fallocate};
-
 use super::durable::{is_out_of_files, replace, sync_folder};
 use super::make_private;
+use super::sys::{self, FileLength};
 
 /// A directory of named files. Writes are durable after `sync` or `replace`. A crash may lose or tear all others.
 pub trait Disk {
@@ -82,8 +81,8 @@ const AHEAD_BYTES: u64 = 64 << 10;
 
 /// Allocates in aligned steps, so that most calls find the space already allocated.
 fn allocate_ahead(file: &File) -> io::Result<()> {
-    let from = i64::try_from(file.metadata()?.len() / AHEAD_BYTES * AHEAD_BYTES).map_err(io::Error::other)?;
-    Ok(fallocate(file, FallocateFlags::FALLOC_FL_KEEP_SIZE, from, 2 * AHEAD_BYTES.cast_signed())?)
+    let from = file.metadata()?.len() / AHEAD_BYTES * AHEAD_BYTES;
+    sys::allocate(file, from..from + 2 * AHEAD_BYTES, FileLength::Keep)
 }
 
 impl Disk for FolderDisk {

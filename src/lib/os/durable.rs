@@ -10,7 +10,7 @@ use nix::libc;
 use nix::sys::statvfs::{Statvfs, statvfs};
 use nix::unistd::{AccessFlags, faccessat};
 
-use super::PAGE_BYTES;
+use super::{PAGE_BYTES, sys};
 
 /// Replaces the file at `path` atomically and durably. After a crash it has either the old or the new contents.
 pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
@@ -78,12 +78,12 @@ pub fn read_optional(path: &Path) -> io::Result<Option<Vec<u8>>> {
 
 /// Returns whether an error means a failed device, a corrupt file system or a stale network file. Sockets never return these errors.
 pub fn is_disk_failure(error: &io::Error) -> bool {
-    matches!(error.raw_os_error(), Some(libc::EIO | libc::EUCLEAN | libc::EBADMSG | libc::ESTALE))
+    matches!(error.raw_os_error(), Some(libc::EIO | sys::DAMAGE_ERRNO | libc::EBADMSG | libc::ESTALE))
 }
 
 /// Returns whether the file system or sandbox does not support a system call. This is no disk failure.
 pub(super) fn is_unsupported(error: &io::Error) -> bool {
-    matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOSYS | libc::EOPNOTSUPP))
+    error.raw_os_error().is_some_and(|errno| [libc::EINVAL, libc::ENOSYS, libc::EOPNOTSUPP, libc::ENOTSUP].contains(&errno))
 }
 
 /// Syncs a directory, which makes created, renamed and removed entries durable. It does nothing on shared or network file systems that do
@@ -95,26 +95,12 @@ pub fn sync_folder(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Syncs the whole file system that contains `path`. That is faster than syncing thousands of files individually.
-pub fn sync_all(path: &Path) -> io::Result<()> {
-    match nix::unistd::syncfs(File::open(path)?).map_err(io::Error::from) {
-        Err(error) if is_unsupported(&error) => nix::unistd::sync(),
-        synced => synced?,
-    }
-    Ok(())
-}
-
 /// Removes a directory recursively. A missing directory is not an error.
 pub fn remove_tree(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
-}
-
-/// Returns the id of the current boot. While it is unchanged, the page cache has survived unless the file system was remounted.
-pub fn boot_id() -> io::Result<String> {
-    Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
 /// An exclusive lock on a file or directory. The kernel releases it when the process exits for any reason.
@@ -135,6 +121,7 @@ impl LockFile {
     pub fn take(path: &Path) -> io::Result<Option<LockFile>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
+            Ok(()) if !sys::HAS_INDEPENDENT_LOCKS => Ok(Some(LockFile { file })),
             // NFS and SMB merge both kinds of lock, so the POSIX lock may conflict with the `flock` just taken.
             Ok(()) => Ok((take_posix(&file)? || file.unlock().and_then(|()| take_posix(&file))?).then_some(LockFile { file })),
             Err(fs::TryLockError::WouldBlock) => Ok(None),
@@ -154,7 +141,7 @@ impl LockFile {
 /// Takes a POSIX record lock, and returns whether that succeeded. Java uses this kind, which is independent of `flock`, so it makes klog
 /// and Apache Kafka exclude each other.
 fn take_posix(file: &File) -> io::Result<bool> {
-    let whole = libc::flock { l_type: libc::F_WRLCK as i16, l_whence: libc::SEEK_SET as i16, l_start: 0, l_len: 0, l_pid: 0 };
+    let whole = libc::flock { l_type: libc::F_WRLCK as _, l_whence: libc::SEEK_SET as i16, l_start: 0, l_len: 0, l_pid: 0 };
     match fcntl(file, FcntlArg::F_SETLK(&whole)) {
         Ok(_) => Ok(true),
         Err(Errno::EACCES | Errno::EAGAIN) => Ok(false),
@@ -179,12 +166,13 @@ pub fn disk_space(path: &Path) -> io::Result<DiskSpace> {
 }
 
 impl DiskSpace {
+    #[allow(clippy::useless_conversion, reason = "the counts have 32 bits on macOS")]
     pub(super) fn of(stat: &Statvfs) -> DiskSpace {
         let unit = stat.fragment_size();
         DiskSpace {
-            bytes_total: stat.blocks().saturating_mul(unit),
-            bytes_usable: stat.blocks_available().saturating_mul(unit),
-            files_usable: (stat.files() > 0).then(|| stat.files_available()),
+            bytes_total: u64::from(stat.blocks()).saturating_mul(unit),
+            bytes_usable: u64::from(stat.blocks_available()).saturating_mul(unit),
+            files_usable: (stat.files() > 0).then(|| stat.files_available().into()),
         }
     }
 }
@@ -213,6 +201,7 @@ mod tests {
         assert!(LockFile::take_folder(directory.path()).expect("opens").is_some());
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn replace_leaves_no_temporary_file() {
         let dir = tempfile::tempdir().expect("a directory");

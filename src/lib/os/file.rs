@@ -1,20 +1,18 @@
 //! Segment files that readers share, and slices of them that can be sent to a socket without copying.
-#![allow(unsafe_code)]
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, IoSliceMut};
-use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd};
+use std::io;
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use nix::libc::{_SC_PAGESIZE, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE, c_long, c_uint, sync_file_range, syscall, sysconf};
-use nix::sys::sendfile::sendfile64;
-use rustix::io::{Errno, ReadWriteFlags, preadv2};
+use rustix::io::Errno;
 
 use super::budget::{BudgetGuard, DESCRIPTORS};
 use super::durable::is_unsupported;
+use super::sys;
 
 /// An open file. It stays readable after it is renamed or deleted.
 #[derive(Debug)]
@@ -50,9 +48,7 @@ impl LogFile {
 
     /// Advises the kernel to drop these bytes from the page cache.
     pub(crate) fn evict(&self, bytes: std::ops::Range<u64>) {
-        if let (Ok(from), Ok(len @ 1..)) = (i64::try_from(bytes.start), i64::try_from(bytes.end.saturating_sub(bytes.start))) {
-            let _ = nix::fcntl::posix_fadvise(&self.file, from, len, nix::fcntl::PosixFadviseAdvice::POSIX_FADV_DONTNEED);
-        }
+        sys::evict(&self.file, bytes);
     }
 
     fn of(file: File) -> LogFile {
@@ -71,7 +67,7 @@ impl LogFile {
 
     /// Like [`LogFile::read_at`], but returns `false` instead of blocking on the disk. It blocks if the file system cannot tell.
     pub fn read_cached_at(&self, position: u64, into: &mut [u8]) -> io::Result<bool> {
-        match preadv2(&self.file, &mut [IoSliceMut::new(into)], position, ReadWriteFlags::NOWAIT) {
+        match sys::read_cached(&self.file, position, into) {
             Ok(bytes_len) if bytes_len == into.len() => {
                 self.page_read.store(page_of(position), Ordering::Relaxed);
                 Ok(true)
@@ -85,18 +81,7 @@ impl LogFile {
     /// Returns whether the byte at `position` is known to be missing from the page cache. It starts no read. Kernels before 6.5 always give
     /// `false`.
     pub fn is_uncached_at(&self, position: u64) -> bool {
-        self.is_cached(position, position) == Some(false)
-    }
-
-    /// Returns whether all pages from byte `first` to byte `last` are in the page cache, or `None` if the kernel cannot tell.
-    fn is_cached(&self, first: u64, last: u64) -> Option<bool> {
-        let range = [first, last + 1 - first];
-        let mut counts = CacheStat::default();
-        // SAFETY: the pointers refer to two and five 64-bit integers, as `cachestat` expects, and the descriptor is open.
-        let (done, page_bytes) =
-            unsafe { (syscall(CACHESTAT, self.file.as_raw_fd(), range.as_ptr(), &raw mut counts, 0), sysconf(_SC_PAGESIZE)) };
-        let page_bytes = u64::try_from(page_bytes).ok().filter(|page_bytes| done == 0 && *page_bytes > 0)?;
-        Some(counts.cached > last / page_bytes - first / page_bytes)
+        sys::is_cached(&self.file, position, position) == Some(false)
     }
 
     /// Reads up to `into.len()` bytes from `position`, and returns how many it read.
@@ -125,12 +110,12 @@ impl LogFile {
 
     /// Starts writeback of a range without waiting. Only [`LogFile::sync`] guarantees durability.
     pub(super) fn start_write_back(&self, from: u64, bytes_len: u64) -> io::Result<()> {
-        sync_range(&self.file, from, bytes_len, SYNC_FILE_RANGE_WRITE)
+        sys::start_write_back(&self.file, from, bytes_len)
     }
 
     /// Returns the file's current path for messages, if the system can tell.
     pub fn path(&self) -> Option<PathBuf> {
-        std::fs::read_link(format!("/proc/self/fd/{}", self.file.as_raw_fd())).ok()
+        sys::path_of(&self.file)
     }
 
     /// Returns whether the file was unlinked.
@@ -162,17 +147,10 @@ pub fn write_back_gently(path: &Path) -> io::Result<()> {
     for part in (0..own.bytes_len()?.div_ceil(WRITE_BACK_CHUNK_BYTES)).take_while(|_| !own.is_deleted()) {
         own.start_write_back(part * WRITE_BACK_CHUNK_BYTES, WRITE_BACK_CHUNK_BYTES)?;
         if let Some(before) = part.checked_sub(1) {
-            sync_range(&own.file, before * WRITE_BACK_CHUNK_BYTES, WRITE_BACK_CHUNK_BYTES, SYNC_FILE_RANGE_WAIT_BEFORE)?;
+            sys::wait_for_write_back(&own.file, before * WRITE_BACK_CHUNK_BYTES, WRITE_BACK_CHUNK_BYTES)?;
         }
     }
     Ok(())
-}
-
-fn sync_range(file: &File, from: u64, bytes_len: u64, how: c_uint) -> io::Result<()> {
-    let signed = |n: u64| i64::try_from(n).map_err(io::Error::other);
-    // SAFETY: the call takes no pointer, and the descriptor is borrowed, hence open.
-    let done = unsafe { sync_file_range(file.as_raw_fd(), signed(from)?, signed(bytes_len)?, how) };
-    if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 /// A byte range of a file that is never rewritten, so it can be sent directly from the page cache.
@@ -219,18 +197,6 @@ fn page_of(position: u64) -> u64 {
     position / PAGE_BYTES as u64 + 1
 }
 
-/// The system call number of `cachestat` on all architectures that use the common table. `libc` does not define it for all of them.
-const CACHESTAT: c_long = 451;
-
-/// The result of `cachestat`, in pages.
-#[repr(C)]
-#[derive(Default)]
-struct CacheStat {
-    cached: u64,
-    /// The dirty, writeback, evicted and recently evicted counts, which are unused.
-    others: [u64; 4],
-}
-
 /// Smaller slices are cheaper to copy than to send with `sendfile`.
 pub const SENDFILE_BYTES_MIN: usize = 32 << 10;
 /// Slices of at least this size are sent from a page boundary. That cost 7 % more CPU for responses of 41 to 100 KB, made no difference at
@@ -261,12 +227,9 @@ impl FileSlice {
     /// Kernels before 6.5 can check only the first and last byte. If the file system cannot tell, the result is `true`.
     pub fn is_in_memory(&self) -> bool {
         let Some(last) = self.bytes_len.checked_sub(1).map(|bytes_len| self.position + bytes_len as u64) else { return true };
-        let is_there = |position: u64| {
-            let mut byte = [0];
-            preadv2(&self.file.file, &mut [IoSliceMut::new(&mut byte)], position, ReadWriteFlags::NOWAIT) != Err(Errno::AGAIN)
-        };
+        let is_there = |position: u64| sys::read_cached(&self.file.file, position, &mut [0]) != Err(Errno::AGAIN);
         // The kernel evicts single pages, so any of them may be missing.
-        match self.file.is_cached(self.position, last) {
+        match sys::is_cached(&self.file.file, self.position, last) {
             // A page counts as cached as soon as its read has started, for example by readahead, so check the last one. Usually the lookup
             // of the slice's end has just read it.
             Some(true) => self.file.page_read.swap(0, Ordering::Relaxed) == page_of(last) || is_there(last),
@@ -335,12 +298,11 @@ impl Uncached {
 
 /// Sends the slice from byte `sent` on in one call, and returns how many bytes were sent.
 ///
-/// Fails with `WouldBlock` if the socket is full, and with `UnexpectedEof` if the file is too short. If the file system does not support
-/// `sendfile`, one chunk is copied instead.
+/// Fails with `WouldBlock` if the socket is full, and with `UnexpectedEof` if the file is too short. If the system or the file system lacks
+/// Linux's `sendfile`, one chunk is copied instead.
 pub fn sendfile(socket: BorrowedFd<'_>, slice: &FileSlice, sent: usize) -> io::Result<usize> {
     let Some(left) = slice.bytes_len.checked_sub(sent).filter(|left| *left > 0) else { return Ok(0) };
-    let mut position = i64::try_from(slice.position + sent as u64).map_err(io::Error::other)?;
-    match sendfile64(socket, &slice.file.file, Some(&mut position), left).map_err(io::Error::from) {
+    match sys::send_uncopied(socket, &slice.file.file, slice.position + sent as u64, left) {
         Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
         Err(error) if is_unsupported(&error) => Ok(nix::unistd::write(socket, &slice.part(sent, LOAD_BYTES).to_vec()?)?),
         sent => sent,
@@ -352,12 +314,11 @@ mod tests {
     use std::io::Read as _;
     use std::os::unix::net::UnixStream;
 
-    use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
-
     use super::*;
     use crate::os::Appender;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
     fn sync_keeps_failing_after_one_failure() {
         let mut file = LogFile::open(Path::new("/dev/null")).expect("opens");
         file.sync().expect_err("/dev/null cannot be synced");
@@ -391,13 +352,12 @@ mod tests {
         let slice = FileSlice { file: Arc::new(file), position: 0, bytes_len: 16 * PART, lease: None }.part(4097, 15 * PART);
         assert_eq!((slice.bytes_len, slice.is_in_memory()), (15 * PART, true));
         let ways = [FileSlice::load, FileSlice::load_copied];
-        for (load, from, bytes_len) in ways.into_iter().flat_map(|load| [(load, 0, 0), (load, 8 * PART, PART)]) {
-            let (from, bytes_len) = (i64::try_from(from).expect("small"), i64::try_from(bytes_len).expect("small"));
-            posix_fadvise(&slice.file.file, from, bytes_len, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
+        for (load, from, bytes_len) in ways.into_iter().flat_map(|load| [(load, 0, 16 * PART), (load, 8 * PART, PART)]) {
+            slice.file.evict(from as u64..(from + bytes_len) as u64);
             if from == 0 && slice.is_in_memory() {
                 return println!("skipped: this file system keeps everything in memory");
             }
-            assert!(!slice.is_in_memory() || slice.file.is_cached(0, 0).is_none(), "{from}");
+            assert!(!slice.is_in_memory() || sys::is_cached(&slice.file.file, 0, 0).is_none(), "{from}");
             load(&slice).expect("loads");
             assert!(slice.is_in_memory());
         }

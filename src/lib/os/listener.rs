@@ -1,20 +1,18 @@
-//! Listening sockets: inheriting one from the parent process, pausing it, and setting its congestion control.
+//! Inherits a listening socket from the parent process.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::os::fd::{AsFd, AsRawFd as _, FromRawFd as _, IntoRawFd as _, OwnedFd, RawFd};
+use std::os::fd::{FromRawFd as _, IntoRawFd as _, OwnedFd, RawFd};
 
-use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
-use nix::sys::socket::{
-    Backlog, Shutdown, SockaddrStorage, bind, getpeername, getsockname, getsockopt, listen, setsockopt, shutdown, sockopt,
-};
-use rustix::net::connect_unspec;
+use nix::sys::socket::{SockaddrStorage, getpeername, getsockname, setsockopt, sockopt};
+
+use super::sys::{is_listening, listen_again};
 
 /// Takes ownership of an inherited listening socket.
 ///
 /// The descriptor must have been passed to this process for that purpose, and must be given only once. A bound socket that was paused with
-/// [`stop_listening`] is resumed. For anything else this fails and leaves the descriptor open.
+/// [`stop_listening`](super::stop_listening) is resumed. For anything else this fails and leaves the descriptor open.
 pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
     if descriptor < 0 {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "a file descriptor must not be negative"));
@@ -23,7 +21,7 @@ pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
     // its other listeners. If it is not open, the first call below fails and ownership is released without closing it.
     #[allow(unsafe_code)]
     let socket = unsafe { OwnedFd::from_raw_fd(descriptor) };
-    let listens = fcntl(&socket, FcntlArg::F_GETFD).and_then(|_| getsockopt(&socket, sockopt::AcceptConn));
+    let listens = fcntl(&socket, FcntlArg::F_GETFD).and_then(|_| is_listening(&socket));
     let stopped_at = || getsockname(descriptor).ok().as_ref().and_then(address_of).filter(|at| at.port() != 0);
     // `listen_again` would disconnect a connected socket.
     let is_connected = || getpeername::<SockaddrStorage>(descriptor).is_ok();
@@ -48,38 +46,11 @@ fn address_of(address: &SockaddrStorage) -> Option<SocketAddr> {
     address.as_sockaddr_in().map(|at| (*at).into()).or_else(|| address.as_sockaddr_in6().map(|at| (*at).into()))
 }
 
-/// Makes a listener refuse connections while it keeps its port, so that clients cannot reach another program there. A port that the system
-/// chose is released anyway.
-pub fn stop_listening(listener: &impl AsFd) -> io::Result<()> {
-    setsockopt(listener, sockopt::ReuseAddr, &false)?;
-    Ok(shutdown(listener.as_fd().as_raw_fd(), Shutdown::Both)?)
-}
-
-/// Resumes a listener at `address`. Fails while another socket has that address.
-pub fn listen_again(listener: &impl AsFd, address: SocketAddr) -> io::Result<()> {
-    // Reset the shutdown state. After two shutdowns, every accepted connection would inherit it.
-    let _ = connect_unspec(listener);
-    setsockopt(listener, sockopt::ReuseAddr, &true)?;
-    match bind(listener.as_fd().as_raw_fd(), &SockaddrStorage::from(address)) {
-        // It is still bound.
-        Ok(()) | Err(Errno::EINVAL) => Ok(listen(listener, Backlog::MAXALLOWABLE)?),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Makes accepted connections use Reno congestion control, which does not pace and which every kernel allows.
-///
-/// Compared with BBR, this saves a third of the CPU for 1 MiB responses over loopback. It must be set on the listener: switching a
-/// connection that started with BBR made it slower. Fails if the system does not allow the choice.
-pub fn accept_unpaced(listener: &impl AsFd) -> io::Result<()> {
-    Ok(setsockopt(listener, sockopt::TcpCongestion, &"reno".into())?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
     use std::net::TcpStream;
+    use std::os::fd::AsRawFd as _;
 
     #[test]
     fn only_a_listening_socket_is_inherited() {
@@ -99,8 +70,11 @@ mod tests {
         assert!(inherited_listener(1_000_000).is_err());
     }
 
+    #[cfg(all(target_os = "linux", not(feature = "portable")))]
     #[test]
     fn paused_listener_keeps_its_port_and_resumes_with_open_connections() {
+        use crate::os::stop_listening;
+        use nix::sys::socket::{AddressFamily, SockFlag, SockType, bind, socket};
         // No other test binds ports on this loopback address.
         let address = TcpListener::bind("127.0.7.1:0").and_then(|free| free.local_addr()).expect("binds");
         let plain = socket(AddressFamily::Inet, SockType::Stream, SockFlag::SOCK_CLOEXEC, None).expect("a socket");

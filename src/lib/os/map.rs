@@ -49,7 +49,7 @@ impl ReadMap {
         let mut pages = vec![1u8; bytes_len.div_ceil(PAGE_BYTES)];
         // SAFETY: the range is within the mapping, which is page-aligned. `mincore` writes one byte per page, and no page is smaller than
         // `PAGE_BYTES`.
-        let done = unsafe { mincore(self.map.as_ptr().cast_mut().cast(), bytes_len, pages.as_mut_ptr()) };
+        let done = unsafe { mincore(self.map.as_ptr().cast_mut().cast(), bytes_len, pages.as_mut_ptr().cast()) };
         done != 0 || pages.iter().all(|page| page & 1 == 1)
     }
 

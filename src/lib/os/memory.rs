@@ -1,11 +1,11 @@
 //! The process's memory: finds its limit, configures the allocator, and returns free heap pages to the system.
 #![allow(unsafe_code)]
 
-use std::fs;
 use std::io;
-use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
+
+use super::sys;
 
 /// The minimum growth that triggers a trim. For a large process it is an eighth of its size.
 const TRIM_GROWTH_BYTES_MIN: u64 = 1 << 20;
@@ -45,38 +45,17 @@ impl PrivateMemory {
 
 /// Returns the process's memory limit in bytes, from its cgroups and `ulimit -d`. Returns `None` if it has none.
 pub fn memory_limit() -> Option<u64> {
-    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    limit_of_groups(&groups, Path::new("/sys/fs/cgroup")).into_iter().chain(getrlimit(Resource::Data).current).min()
+    sys::container_memory_limit().into_iter().chain(getrlimit(Resource::Data).current).min()
 }
 
 /// The smaller of [`memory_limit`] and the RAM of the machine, in bytes.
 pub(crate) fn usable_memory() -> usize {
-    let ram = nix::sys::sysinfo::sysinfo().ok().map(|info| info.ram_total());
-    memory_limit().into_iter().chain(ram).min().and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(usize::MAX)
-}
-
-/// Returns the lowest memory limit of `groups` and their ancestors. `groups` has lines of `NUMBER:CONTROLLERS:PATH`, see cgroups(7). A
-/// container may see the host's path there while its own group is the root of `mounted`.
-fn limit_of_groups(groups: &str, mounted: &Path) -> Option<u64> {
-    let files = groups.lines().filter_map(|line| {
-        let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
-        let (top, name) = match controllers {
-            "" => (mounted.to_path_buf(), "memory.max"),
-            _ if controllers.split(',').any(|controller| controller == "memory") => (mounted.join(controllers), "memory.limit_in_bytes"),
-            _ => return None,
-        };
-        Some(Path::new(path).ancestors().map(move |group| top.join(group).join(name)))
-    });
-    // "Unlimited" is `max` in cgroup v2, which fails to parse, and a huge number in v1.
-    files.flatten().filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
+    memory_limit().into_iter().chain(sys::ram_bytes()).min().and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(usize::MAX)
 }
 
 /// Returns the anonymous resident memory.
 fn private_bytes() -> io::Result<u64> {
-    let status = fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
-    let kib = line.and_then(|line| line.split_whitespace().next()).and_then(|kib| kib.parse::<u64>().ok());
-    Ok(kib.unwrap_or(0) << 10)
+    Ok(sys::memory_use(None)?.private_bytes.unwrap_or(0))
 }
 
 /// Configures the whole process for low memory use. Failures are ignored.
@@ -84,7 +63,7 @@ fn private_bytes() -> io::Result<u64> {
 /// It disables transparent huge pages, which would refill trimmed memory. With glibc it also limits new threads to four malloc arenas,
 /// unless the environment sets a limit. The default is eight per core, and each retains megabytes that cannot be trimmed.
 pub fn keep_heaps_small() {
-    let _ = nix::sys::prctl::set_thp_disable(true);
+    sys::disable_huge_pages();
     #[cfg(target_env = "gnu")]
     if std::env::var_os("MALLOC_ARENA_MAX").is_none() && !std::env::var("GLIBC_TUNABLES").is_ok_and(|set| set.contains("arena_max")) {
         // SAFETY: `mallopt` takes no pointer, and sets one value under the main arena's lock.
@@ -103,6 +82,7 @@ fn trim() {
 fn trim() {}
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::collections::BTreeSet;
 
@@ -128,29 +108,6 @@ mod tests {
         let held = pages.iter().filter(|page| is_resident(**page)).count();
         assert!(held < pages.len() / 4, "{held} of {} pages", pages.len());
         drop(kept);
-    }
-
-    #[test]
-    fn lowest_limit_of_a_cgroup_and_its_ancestors_applies() {
-        let mounted = tempfile::tempdir().expect("a directory");
-        for (file, text) in [
-            ("pod/memory.max", "200\n"),
-            ("pod/node/memory.max", "max\n"),
-            ("pod/small/memory.max", "100\n"),
-            ("memory/memory.limit_in_bytes", "300\n"),
-        ] {
-            let file = mounted.path().join(file);
-            fs::create_dir_all(file.parent().expect("has one")).and_then(|()| fs::write(file, text)).expect("writes");
-        }
-        for (groups, limit) in [
-            ("0::/pod/node\n", Some(200)),
-            ("0::/pod/small\n", Some(100)),
-            ("0::/\n", None),
-            ("5:cpu:/pod\n4:memory:/docker/a:b\n0::/\n", Some(300)),
-            ("", None),
-        ] {
-            assert_eq!(limit_of_groups(groups, mounted.path()), limit, "{groups}");
-        }
     }
 
     #[test]

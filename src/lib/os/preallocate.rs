@@ -4,11 +4,10 @@
 //! Writing to preallocated space avoids that wait and is a quarter cheaper.
 
 use std::io;
-use std::os::fd::AsFd as _;
 
-use nix::fcntl::{FallocateFlags, fallocate};
 use nix::sys::statvfs::fstatvfs;
 
+use super::sys::{self, FileLength};
 use super::{DiskSpace, LogFile};
 
 /// One file may preallocate at most 1/8 of the free space, because other files need it too.
@@ -32,16 +31,15 @@ impl LogFile {
         let bytes_usable = fstatvfs(&self.file).map_or(0, |stat| DiskSpace::of(&stat).bytes_usable);
         let end = full.bytes_min.max(from);
         full.bytes_max.saturating_sub(from) <= bytes_usable / FREE_SPACE_DIVISOR
-            && !self.is_copied_on_write()
-            && self.allocate(FallocateFlags::empty(), from..end).is_ok()
-            && self.allocate(FallocateFlags::FALLOC_FL_KEEP_SIZE, end..full.bytes_max).is_ok()
+            && !sys::is_copied_on_write(&self.file)
+            && self.allocate(FileLength::Extend, from..end).is_ok()
+            && self.allocate(FileLength::Keep, end..full.bytes_max).is_ok()
     }
 
-    pub(super) fn allocate(&self, how: FallocateFlags, range: std::ops::Range<u64>) -> io::Result<()> {
+    pub(super) fn allocate(&self, length: FileLength, range: std::ops::Range<u64>) -> io::Result<()> {
         if range.is_empty() {
             return Ok(());
         }
-        let signed = |n: u64| i64::try_from(n).map_err(io::Error::other);
-        Ok(fallocate(self.file.as_fd(), how, signed(range.start)?, signed(range.end - range.start)?)?)
+        sys::allocate(&self.file, range, length)
     }
 }

@@ -133,8 +133,7 @@ pub fn with_default_host(address: &str) -> String {
 
 /// Returns `[::]` if the system supports dual-stack sockets, and `0.0.0.0` otherwise.
 pub fn wildcard_host() -> &'static str {
-    let takes_both = std::fs::read("/proc/sys/net/ipv6/bindv6only").is_ok_and(|only| only.starts_with(b"0"));
-    if takes_both && UdpSocket::bind("[::1]:0").is_ok() { "[::]" } else { "0.0.0.0" }
+    if crate::os::sys::is_dual_stack() && UdpSocket::bind("[::1]:0").is_ok() { "[::]" } else { "0.0.0.0" }
 }
 
 /// Returns the host of `HOST:PORT`, or `None` for an inherited socket.

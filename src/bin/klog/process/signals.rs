@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use klog::cluster::{ShutdownSignal, ShutdownSignals};
+use klog::os::sys;
 use klog::toolkit::CancellationToken;
-use nix::libc::{SI_KERNEL, SIGINT};
+use nix::libc::SIGINT;
 use nix::sys::signal::{Signal, killpg, raise};
 use nix::unistd::tcgetpgrp;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use signal_hook::low_level::emulate_default_handler;
@@ -50,7 +50,7 @@ pub fn listen() -> io::Result<ShutdownSignals> {
 pub fn take_ctrl_c() -> bool {
     let Ok(mut interrupts) = INTERRUPTS.lock() else { return false };
     let received: Vec<_> = interrupts.iter_mut().flat_map(SignalsInfo::pending).collect();
-    received.iter().any(|info| info.si_code == SI_KERNEL)
+    received.iter().any(sys::is_from_terminal)
 }
 
 /// Terminates the process with SIGINT if Ctrl-C was pressed. Call it when a subcommand has failed.
@@ -181,15 +181,11 @@ impl ShutdownFd {
 
     /// Waits for input, a shutdown request or the timeout. Without `wait_ms`, there is no timeout.
     pub fn wait_for(&self, input: Option<BorrowedFd<'_>>, wait_ms: Option<u64>) -> io::Result<Ready> {
-        let timeout = wait_ms.map(|ms| Timespec { tv_sec: (ms / 1000) as i64, tv_nsec: (ms % 1000 * 1_000_000) as i64 });
-        let mut fds = vec![PollFd::new(&self.wakeup, PollFlags::IN)];
-        if let Some(input) = &input {
-            fds.push(PollFd::from_borrowed_fd(input.as_fd(), PollFlags::IN));
-        }
-        match poll(&mut fds, timeout.as_ref()) {
-            Ok(_) if fds.first().is_some_and(|fd| !fd.revents().is_empty()) => Ok(Ready::Shutdown),
-            Ok(0) => Ok(Ready::TimedOut),
-            Ok(_) => Ok(Ready::Input),
+        let files: Vec<_> = [self.wakeup.as_fd()].into_iter().chain(input).collect();
+        match sys::wait_readable(&files, wait_ms.map(Duration::from_millis)) {
+            Ok(Some(0)) => Ok(Ready::Shutdown),
+            Ok(Some(_)) => Ok(Ready::Input),
+            Ok(None) => Ok(Ready::TimedOut),
             // A signal interrupted the poll. The signal thread is about to write to the pipe.
             Err(rustix::io::Errno::INTR) => Ok(if self.is_requested() { Ready::Shutdown } else { Ready::TimedOut }),
             Err(error) => Err(error.into()),

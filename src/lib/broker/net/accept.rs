@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::socket::{Shutdown, setsockopt, shutdown, sockopt};
-use rustix::process::{Resource, getrlimit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 
@@ -103,7 +102,7 @@ impl Drop for Entry {
 /// node is isolated, connections are refused, which makes clients try other brokers.
 pub async fn accept(sockets: Vec<TcpListener>, node: Arc<Node>, connections: Arc<Connections>) {
     let mut listeners: Listeners = sockets.into_iter().zip(node.listeners.iter().cloned()).collect();
-    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let descriptors = os::sys::descriptor_limit().unwrap_or(u64::MAX);
     let descriptor_limit = descriptors / DESCRIPTORS_FOR_CLIENTS.1 * DESCRIPTORS_FOR_CLIENTS.0;
     let descriptor_limit = usize::try_from(descriptor_limit).unwrap_or(usize::MAX);
     loop {
@@ -116,27 +115,31 @@ pub async fn accept(sockets: Vec<TcpListener>, node: Arc<Node>, connections: Arc
             next = accept_next(&mut listeners) => Some(next),
             () = node.quorum.cut_off_comes_to(true) => None,
         };
-        let closed_count = match next {
+        let closed = match next {
             Some((Ok((stream, peer)), listener)) => {
                 start_connection(&node, listener, &connections, stream, peer);
                 pace(&node).await;
                 continue;
             }
             None => {
-                listeners.iter().for_each(|(socket, _)| _ = os::stop_listening(socket));
+                let Ok(closed) = deregister_last(listeners.len(), &mut listeners) else { return };
+                closed.iter().for_each(|(socket, ..)| _ = os::stop_listening(socket));
                 node.quorum.cut_off_comes_to(false).await;
-                listeners.len()
+                closed
             }
             // The socket is no longer listening. Fault injection does that to redirect clients while it pauses the process.
-            Some((Err(error), _)) if error.raw_os_error() == Some(Errno::EINVAL as i32) => 1,
+            Some((Err(error), _)) if error.raw_os_error() == Some(Errno::EINVAL as i32) => {
+                let Ok(closed) = deregister_last(1, &mut listeners) else { return };
+                closed
+            }
             // The process is out of descriptors, or the peer has already disconnected. The listener is intact.
             Some((Err(_), _)) => {
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
-        for (socket, listener) in listeners.split_off(listeners.len() - closed_count) {
-            let Ok(again) = listen_again(&node, socket).await else { return };
+        for (socket, address, listener) in closed {
+            let Ok(again) = listen_again(&node, socket, address).await else { return };
             listeners.push_back((again, listener));
         }
     }
@@ -173,10 +176,14 @@ async fn pace(node: &Node) {
     }
 }
 
-/// Makes a socket listen again at its address. It is registered with Tokio again, because Tokio considers it permanently closed.
-async fn listen_again(node: &Node, listener: TcpListener) -> io::Result<TcpListener> {
-    let address = listener.local_addr()?;
-    let socket = listener.into_std()?;
+/// Removes the last `count` listeners, and takes their sockets from Tokio, which considers a stopped one permanently closed.
+fn deregister_last(count: usize, listeners: &mut Listeners) -> io::Result<Vec<(std::net::TcpListener, SocketAddr, Arc<Listener>)>> {
+    let last = listeners.split_off(listeners.len() - count).into_iter();
+    last.map(|(socket, listener)| socket.local_addr().and_then(|address| Ok((socket.into_std()?, address, listener)))).collect()
+}
+
+/// Makes a socket listen again at its address.
+async fn listen_again(node: &Node, socket: std::net::TcpListener, address: SocketAddr) -> io::Result<TcpListener> {
     while let Err(error) = os::listen_again(&socket, address) {
         node.partitions.notices().log_once(&Notice::ListenFailed { address, why: error.to_string() });
         tokio::time::sleep(ACCEPT_BACKOFF).await;
@@ -209,7 +216,7 @@ fn start_connection(node: &Arc<Node>, listener: Arc<Listener>, connections: &Arc
 
 fn enable_keepalive(stream: &TcpStream) -> nix::Result<()> {
     let (idle_s, count, interval_s) = KEEPALIVE;
-    setsockopt(stream, sockopt::TcpKeepIdle, &idle_s)?;
+    os::sys::set_keepalive_idle(stream, idle_s)?;
     setsockopt(stream, sockopt::TcpKeepInterval, &interval_s)?;
     setsockopt(stream, sockopt::TcpKeepCount, &count)?;
     setsockopt(stream, sockopt::KeepAlive, &true)

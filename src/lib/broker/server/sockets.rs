@@ -4,14 +4,14 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd as _, RawFd};
 
-use nix::sys::socket::{Backlog, listen};
+use nix::sys::socket::listen;
 use tokio::net::{TcpListener, lookup_host};
 
 use crate::broker::config::listeners::ListenerConfig;
 use crate::broker::config::{Advertised, ServerConfig};
 use crate::broker::drivers::quorum::BrokerEndpoints;
 use crate::broker::error::StartError;
-use crate::os::{accept_unpaced, inherited_listener};
+use crate::os::{accept_unpaced, inherited_listener, sys};
 use crate::types::{CollectMap as _, OrderBy as _};
 
 /// Returns the addresses that this node registers with the controller. A standalone node registers only a configured address. Without one,
@@ -55,7 +55,7 @@ pub async fn bind(address_spec: &str, owned: &mut Vec<RawFd>) -> Result<(TcpList
     };
     let listener = listener.map_err(listen_error)?;
     // The default backlog is 128, and a client that overflows it retries only after a second. The kernel caps this value at `somaxconn`.
-    listen(&listener, Backlog::MAXALLOWABLE).map_err(|error| listen_error(error.into()))?;
+    listen(&listener, sys::BACKLOG_MAX).map_err(|error| listen_error(error.into()))?;
     owned.push(listener.as_raw_fd());
     let address = listener.local_addr().map_err(listen_error)?;
     // Loopback has no congestion, so it needs no pacing. On a network, the operator's choice applies. A failure only costs speed.
@@ -84,12 +84,12 @@ fn is_wildcard(host: &str) -> bool {
 
 /// Returns the machine's host name.
 fn host_name() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let name = name.trim();
-    if name.is_empty() { "localhost".to_owned() } else { name.to_owned() }
+    let name = sys::host_name();
+    if name.is_empty() { "localhost".to_owned() } else { name }
 }
 
 #[cfg(test)]
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod tests {
     use nix::sys::socket::{getsockopt, sockopt::TcpCongestion};
 

@@ -212,8 +212,8 @@ impl Drop for CancelGuard<'_> {
 
 /// Makes the kernel close an inter-broker connection within seconds if the peer becomes unreachable. Both ends must call this.
 pub fn enable_dead_peer_detection(stream: &TcpStream) -> nix::Result<()> {
-    setsockopt(stream, sockopt::TcpUserTimeout, &USER_TIMEOUT_MS)?;
-    setsockopt(stream, sockopt::TcpKeepIdle, &KEEPALIVE_S)?;
+    crate::os::sys::set_unacknowledged_timeout(stream, USER_TIMEOUT_MS)?;
+    crate::os::sys::set_keepalive_idle(stream, KEEPALIVE_S)?;
     setsockopt(stream, sockopt::TcpKeepInterval, &KEEPALIVE_S)?;
     setsockopt(stream, sockopt::KeepAlive, &true)
 }

@@ -1,21 +1,19 @@
 //! Disconnects the clients of a paused node, so that they fail over quickly.
 //!
 //! The kernel keeps accepting data for a paused process. Its clients would wait for their request timeout, long after another node has
-//! become the leader. The launcher therefore borrows the node's sockets with `pidfd_getfd` and shuts them down.
+//! become the leader. The launcher therefore borrows the node's sockets and shuts them down, which only Linux allows.
 
 use std::io;
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-use nix::sys::socket::{getsockopt, sockopt};
-use rustix::process::{PTracer, PidfdGetfdFlags, pidfd_getfd, set_ptracer};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::monitor::probe;
 use crate::cluster::system::process::{Process, ProcessState};
 use crate::cluster::system::{ports, spawn};
 use crate::cluster::{Cluster, ClusterError, ClusterState, NodeState, State};
-use crate::os::stop_listening;
+use crate::os::{stop_listening, sys};
 use crate::types::BrokerId;
 use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
 
@@ -71,18 +69,18 @@ async fn reports_fenced(state: &ClusterState, other: &NodeState, id: BrokerId) -
 
 /// Shuts down the listeners and accepted connections of a paused process on `client_ports`. The node listens again when it resumes.
 fn close_clients(process: &Process, client_ports: &[u16]) -> io::Result<()> {
-    let Some(handle) = process.pidfd()? else { return Ok(()) };
-    let mut sockets = ports::sockets(process.pid);
+    let Some(handle) = process.handle()? else { return Ok(()) };
+    let mut sockets = sys::sockets_of(process.pid);
     sockets.sort_unstable();
-    for (descriptor, _) in sockets {
+    for descriptor in sockets {
         // If the node has been resumed, it serves its clients again.
         if process.life() != ProcessState::Paused {
             return Ok(());
         }
-        let socket = TcpStream::from(pidfd_getfd(&handle, descriptor, PidfdGetfdFlags::empty())?);
+        let socket = TcpStream::from(sys::borrow_descriptor(&handle, descriptor)?);
         // Listeners have the lowest descriptors and close first, so no client can reconnect. Non-IP sockets fail `local_addr`.
         if socket.local_addr().is_ok_and(|local| client_ports.contains(&local.port())) {
-            let is_listener = getsockopt(&socket, sockopt::AcceptConn) == Ok(true);
+            let is_listener = sys::is_listening(&socket) == Ok(true);
             // The client may have closed the connection already.
             if is_listener { stop_listening(&socket) } else { socket.shutdown(Shutdown::Both) }.unwrap_or_default();
         }
@@ -96,7 +94,6 @@ fn close_clients(process: &Process, client_ports: &[u16]) -> io::Result<()> {
 /// Under the Yama security module only an ancestor has that access by default, and each `klog cluster` command is a separate process.
 pub fn admit_launcher() {
     if std::env::var_os(spawn::NODE_OF).is_some() {
-        // A kernel without Yama rejects the call and does not need it.
-        set_ptracer(PTracer::Any).unwrap_or_default();
+        sys::lend_descriptors();
     }
 }

@@ -8,7 +8,7 @@ use std::process::ExitStatus;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use nix::libc::{SI_KERNEL, SIGINT, SIGQUIT};
+use nix::libc::{SIGINT, SIGQUIT};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getsid};
 use signal_hook::iterator::SignalsInfo;
@@ -17,13 +17,13 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use super::start;
+use super::{start, temporary};
 use crate::cluster::monitor::watch::{Change, Watch};
 use crate::cluster::store::home::{Home, VARIABLE};
 use crate::cluster::system::process::{self, Process};
 use crate::cluster::system::signals::{ShutdownSignal, ShutdownSignals, ignores_hangup};
 use crate::cluster::{ClusterState, Died, Service};
-use crate::os::end_with_us;
+use crate::os::sys::{HAS_PARENT_DEATH_SIGNAL, end_with_us, is_from_terminal};
 
 /// How long the command gets to exit after each signal before a stronger one is sent.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
@@ -77,6 +77,9 @@ pub async fn run(
     }
     command.args(args).envs(home.variables(state)).env("PATH", path_with(&link_to(program, home)?));
     let mut child = command.kill_on_drop(true).spawn()?;
+    if !HAS_PARENT_DEATH_SIGNAL && let Some(command) = child.id().and_then(|id| Process::of(id.cast_signed())) {
+        temporary::terminate_with_owner(home, &command)?;
+    }
     let mut outcome = CommandOutcome { code: 0, died: Vec::new() };
     let record_deaths = |changes: Vec<Change>, outcome: &mut CommandOutcome| {
         for change in changes {
@@ -97,14 +100,14 @@ pub async fn run(
             }
             changes = watch.changes() => record_deaths(changes, &mut outcome),
             _ = quit.recv() => {
-                let is_ours_alone = quits.pending().last().is_some_and(|sent| sent.si_code != SI_KERNEL);
+                let is_ours_alone = quits.pending().last().is_some_and(|sent| !is_from_terminal(&sent));
                 if let Some(id) = child.id().filter(|_| is_ours_alone) {
                     let _ = kill(Pid::from_raw(id.cast_signed()), Signal::SIGQUIT);
                 }
             }
             asked = signals.next() => {
                 // The terminal sent SIGINT to the command too. It may continue, as an interpreter does, or take time to clean up.
-                if asked == ShutdownSignal::Interrupt && interrupts.pending().last().is_some_and(|sent| sent.si_code == SI_KERNEL) {
+                if asked == ShutdownSignal::Interrupt && interrupts.pending().last().is_some_and(|sent| is_from_terminal(&sent)) {
                     continue;
                 }
                 // The command may have received this SIGINT too. Many programs skip their cleanup on a second one, so do not forward it.

@@ -210,5 +210,5 @@ fn loader_state(state: &ClusterState, home: &Home) -> ClusterState {
 
 /// Whether a path will name the same regular file in another process.
 fn can_read_again(file: &Path) -> bool {
-    file.is_file() && !["/dev/stdin", "/dev/fd", "/proc"].iter().any(|prefix| file.starts_with(prefix))
+    file.is_file() && !crate::os::sys::is_per_process(file)
 }

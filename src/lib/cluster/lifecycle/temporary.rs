@@ -2,9 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
+use std::fs;
+use std::io;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+use rustix::process::Signal;
 
 use super::start;
 use crate::cluster::store::home::Home;
@@ -16,6 +20,8 @@ const FOREVER: Duration = Duration::from_secs(365 * 86_400);
 /// How many times to try removing the directory while other processes may still be writing to it.
 const REMOVE_ATTEMPTS_MAX: u32 = 100;
 const REMOVE_BACKOFF: Duration = Duration::from_millis(10);
+/// The file that identifies the process of [`terminate_with_owner`].
+const COMMAND_FILE: &str = "command.json";
 
 /// A cluster in the system's temporary directory. Dropping it kills the nodes and deletes their data.
 ///
@@ -31,7 +37,7 @@ impl TemporaryCluster {
     pub fn new() -> Result<TemporaryCluster, ClusterError> {
         let parent = std::env::temp_dir();
         let mut random = [0u8; 8];
-        let failed = |error| ClusterError::Io { path: parent.clone(), source: std::io::Error::other(error) };
+        let failed = |error| ClusterError::Io { path: parent.clone(), source: io::Error::other(error) };
         getrandom::fill(&mut random).map_err(failed)?;
         let name = format!("klog-cluster-{}-{:016x}", std::process::id(), u64::from_ne_bytes(random));
         Ok(TemporaryCluster { home: Home::at(&parent.join(name)) })
@@ -109,7 +115,19 @@ fn follow_owner_of(marker: &str) {
     let _ = std::thread::Builder::new().name("klog-owner".to_owned()).spawn(follow);
 }
 
+/// Asks the nodes to send SIGTERM to `command` if the owner is killed. This stands in for Linux's parent-death signal.
+pub(super) fn terminate_with_owner(home: &Home, command: &Process) -> io::Result<()> {
+    fs::write(home.folder().join(COMMAND_FILE), serde_json::to_vec(command)?)
+}
+
 fn clean_up_and_exit(home: &Path) -> ! {
+    let file = home.join(COMMAND_FILE);
+    // Only the node that removes the file sends the signal, because many programs skip their cleanup on a second one.
+    if let Some(command) = fs::read(&file).ok().and_then(|json| serde_json::from_slice::<Process>(&json).ok())
+        && fs::remove_file(&file).is_ok()
+    {
+        let _ = command.signal(Signal::TERM);
+    }
     // Paused nodes cannot notice the owner's exit themselves.
     let others = spawn::running_nodes_of(home).into_iter().filter_map(|(pid, _)| Process::of(pid));
     let paused: Vec<Process> = others.filter(|other| other.life() == ProcessState::Paused).collect();

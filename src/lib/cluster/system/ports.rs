@@ -3,15 +3,13 @@
 //! A port is reserved by binding it and passing the socket to the node, so no other process can take it in between.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
-
 use super::process::{self, Process};
+use crate::os::sys::{self, port_holder};
 
 /// The address that local clusters listen on.
 pub const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -49,7 +47,9 @@ pub enum PortError {
 pub fn take(ip: IpAddr, port: u16) -> Result<BoundPort, PortError> {
     match bind(ip, port) {
         Ok(bound) => Ok(bound),
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(PortError::Taken { holder: holder(port).map(process::describe) }),
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+            Err(PortError::Taken { holder: port_holder(port).map(process::describe) })
+        }
         Err(error) => Err(PortError::Io(error)),
     }
 }
@@ -82,8 +82,7 @@ pub async fn release_for_later(bound: BoundPort) {
 
 /// Returns the ports to try at the current time, in order.
 fn candidates() -> impl Iterator<Item = u16> {
-    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
-    let ephemeral_min = range.split_whitespace().next().and_then(|first| first.parse::<u16>().ok()).unwrap_or(AUTO_PORT_MIN);
+    let ephemeral_min = sys::ephemeral_port_min().unwrap_or(AUTO_PORT_MIN);
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     search_offsets(since, ephemeral_min.saturating_sub(AUTO_PORT_MIN)).map(|number| AUTO_PORT_MIN + number)
 }
@@ -101,48 +100,17 @@ fn bind(ip: IpAddr, port: u16) -> io::Result<BoundPort> {
     Ok(BoundPort { fd: rustix::io::fcntl_dupfd_cloexec(&listener, DESCRIPTOR_MIN)?, port })
 }
 
-/// Returns the process that listens on a port, if its descriptors are visible to us.
-pub fn holder(port: u16) -> Option<i32> {
-    let inodes: Vec<u64> = listening().into_iter().filter(|(taken, _)| *taken == port).map(|(_, inode)| inode).collect();
-    let processes = fs::read_dir("/proc").ok()?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    processes.into_iter().find(|pid| sockets(*pid).iter().any(|(_, inode)| inodes.contains(inode)))
-}
-
 /// Returns the ports that a process listens on.
 pub fn listening_ports_of(pid: i32) -> Vec<u16> {
-    let own = sockets(pid);
-    listening().into_iter().filter(|(_, inode)| own.iter().any(|(_, own)| own == inode)).map(|(port, _)| port).collect()
+    sys::listeners_of(pid).into_iter().map(|(_, port)| port).collect()
 }
 
-/// Returns the local port of a socket in another process, even if the socket is not listening at the moment.
+/// Returns the local port of a listener in another process. If the system has process handles, the listener may be paused.
 pub fn port_of(process: &Process, descriptor: i32) -> Option<u16> {
-    let socket = pidfd_getfd(process.pidfd().ok()??, descriptor, PidfdGetfdFlags::empty()).ok()?;
-    TcpListener::from(socket).local_addr().ok().map(|address| address.port())
-}
-
-/// Returns the port and inode of every listening TCP socket on this machine.
-fn listening() -> Vec<(u16, u64)> {
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(|path| fs::read_to_string(path).unwrap_or_default());
-    tables.iter().flat_map(|table| table.lines()).filter_map(parse_listening).collect()
-}
-
-/// Parses a line of `/proc/net/tcp`, such as `0: 0100007F:2384 00000000:0000 0A … uid timeout inode`. State 0A is LISTEN.
-fn parse_listening(line: &str) -> Option<(u16, u64)> {
-    let fields: Vec<&str> = line.split_whitespace().collect();
-    let (_, port) = fields.get(1)?.rsplit_once(':')?;
-    (*fields.get(3)? == "0A").then_some(())?;
-    Some((u16::from_str_radix(port, 16).ok()?, fields.get(9)?.parse().ok()?))
-}
-
-/// Returns the descriptor and inode of each socket that a process has open.
-pub fn sockets(pid: i32) -> Vec<(i32, u64)> {
-    let Ok(open) = fs::read_dir(format!("/proc/{pid}/fd")) else { return Vec::new() };
-    let socket = |entry: fs::DirEntry| {
-        let target = fs::read_link(entry.path()).ok()?;
-        let inode = target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()?;
-        Some((entry.file_name().to_str()?.parse().ok()?, inode))
+    let Ok(handle) = process.handle() else {
+        return sys::listeners_of(process.pid).into_iter().find(|(own, _)| *own == descriptor).map(|(_, port)| port);
     };
-    open.filter_map(|entry| socket(entry.ok()?)).collect()
+    TcpListener::from(sys::borrow_descriptor(&handle?, descriptor).ok()?).local_addr().ok().map(|address| address.port())
 }
 
 #[cfg(test)]
@@ -157,7 +125,7 @@ mod tests {
         let bound = take_free(HOST, &BTreeSet::new()).unwrap();
         let me = std::process::id().cast_signed();
         assert!(bound.fd.as_raw_fd() >= DESCRIPTOR_MIN);
-        assert_eq!(holder(bound.port), Some(me));
+        assert_eq!(port_holder(bound.port), Some(me));
         assert_eq!(port_of(&Process::of(me).unwrap(), bound.fd.as_raw_fd()), Some(bound.port));
         let Err(PortError::Taken { holder }) = take(HOST, bound.port) else { panic!("taken twice") };
         assert!(holder.unwrap().starts_with(&format!("process {me} (")));
@@ -188,13 +156,5 @@ mod tests {
         assert_eq!(first(7), first(1007));
         assert_eq!(search_offsets(Duration::from_millis(990), 100).take(3).collect::<Vec<_>>(), [99, 0, 1]);
         assert_eq!(search_offsets(Duration::ZERO, 0).count(), 0);
-    }
-
-    #[test]
-    fn parses_proc_net_tcp() {
-        let line = "   3: 0100007F:2384 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 77310 1 0";
-        assert_eq!(parse_listening(line), Some((9092, 77310)));
-        assert_eq!(parse_listening(&line.replace(" 0A ", " 01 ")), None);
-        assert_eq!(parse_listening("  sl  local_address rem_address   st"), None);
     }
 }

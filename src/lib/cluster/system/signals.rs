@@ -8,8 +8,6 @@ use std::time::{Duration, Instant};
 use nix::unistd::Pid;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// The bit of SIGHUP in the signal masks of `/proc/PID/status`.
-const HANGUP_BIT: u64 = 1;
 /// The same signal within this window counts once. `timeout` signals both the process and its process group.
 const DUPLICATE_WINDOW: Duration = Duration::from_millis(200);
 
@@ -100,6 +98,5 @@ impl ShutdownSignals {
 
 /// Whether a process ignores SIGHUP, as under `nohup`.
 pub(in crate::cluster) fn ignores_hangup(process: Pid) -> bool {
-    let ignored = super::process::status_field(process.as_raw(), "SigIgn:");
-    ignored.and_then(|mask| u64::from_str_radix(&mask, 16).ok()).is_some_and(|mask| mask & HANGUP_BIT != 0)
+    crate::os::sys::ignores_signal(process.as_raw(), nix::sys::signal::SIGHUP)
 }

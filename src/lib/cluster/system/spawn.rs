@@ -24,6 +24,7 @@ use crate::cluster::store::home::random_secret;
 use crate::cluster::{ClusterError, ClusterState, Home, NodeState, VARIABLE};
 use crate::config::{self, Key};
 pub use crate::fault::NODE_OF;
+use crate::os::sys;
 use crate::types::CollectMap as _;
 
 /// The variable that passes the cluster secret to a node.
@@ -102,29 +103,18 @@ fn spawn_detached(
         files.add_dup2(source.as_raw_fd(), number)?;
     }
     // Our own descriptors are close-on-exec, but inherited ones may not be. The node would keep them, and their locks, until it exits.
-    for other in open_descriptors_above(last)? {
+    for other in sys::inheritable_descriptors()?.into_iter().filter(|other| *other > last) {
         // libc rejects a descriptor above `ulimit -n`, which may have been lowered after it was opened. It then stays open.
         files.add_close(other).or_else(|error| if error == Errno::EBADF { Ok(()) } else { Err(error) })?;
     }
     let mut attributes = PosixSpawnAttr::init()?;
     // The node must not inherit blocked signals, such as SIGTERM.
     attributes.set_sigmask(&SigSet::empty())?;
-    attributes.set_flags(setsid_flag() | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK)?;
+    attributes.set_flags(sys::SPAWN_DETACHED | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK)?;
     let args = c_strings(args.iter().map(OsString::as_os_str))?;
     let pairs: Vec<OsString> = environment.iter().map(|(name, value)| [name.as_os_str(), value].join(OsStr::new("="))).collect();
     let pid = posix_spawn(program, &files, &attributes, &args, &c_strings(pairs.iter().map(OsString::as_os_str))?)?.as_raw();
-    Process::child(pid).ok_or_else(|| io::Error::other("cannot find its process in /proc"))
-}
-
-/// Returns this process's open descriptors above `last`.
-fn open_descriptors_above(last: i32) -> io::Result<Vec<i32>> {
-    let open = fs::read_dir("/proc/self/fd")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    Ok(open.filter(|number| *number > last).collect())
-}
-
-/// `POSIX_SPAWN_SETSID`, which nix does not define.
-fn setsid_flag() -> PosixSpawnFlags {
-    PosixSpawnFlags::from_bits_retain(0x80)
+    Process::child(pid).ok_or_else(|| io::Error::other("cannot find its process"))
 }
 
 /// Default configs of local clusters. All nodes share one machine, so an unresponsive node can be fenced after one second.

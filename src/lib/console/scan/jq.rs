@@ -8,12 +8,13 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
+use rustix::process::Resource;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
 use crate::console::error::{PageError, Result};
+use crate::os::sys;
 use crate::toolkit::format::jq::JqFilter;
 
 /// The `argv[0]` with which `klog console` must call [`run_jq_worker`].
@@ -79,12 +80,9 @@ impl JqWorker {
 /// Serves the console's jq requests on stdin and stdout, after limiting the resources of this process.
 pub fn run_jq_worker() -> io::Result<()> {
     // An endless loop must end even if the console is killed.
-    set_parent_process_death_signal(Some(Signal::KILL))?;
-    for (resource, limit) in
-        [(Resource::Data, MEMORY_BYTES_MAX), (Resource::Stack, STACK_BYTES_MAX), (Resource::Core, 0), (Resource::Nofile, 0)]
-    {
-        let limit = Some(limit.min(getrlimit(resource).maximum.unwrap_or(limit)));
-        setrlimit(resource, Rlimit { current: limit, maximum: limit })?;
+    sys::confine_worker(MEMORY_BYTES_MAX)?;
+    for (resource, limit) in [(Resource::Stack, STACK_BYTES_MAX), (Resource::Core, 0), (Resource::Nofile, 0)] {
+        sys::lower_limit(resource, limit)?;
     }
     let filter = match JqFilter::parse(&String::from_utf8_lossy(&read_frame()?)) {
         Ok(filter) => filter,

@@ -100,7 +100,7 @@ fn boot_fingerprint(path: &Path) -> Result<[String; 2], FolderError> {
         let created_at = file.created().ok().and_then(|created_at| created_at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
         format!(" {} {}", file.ino(), created_at.as_nanos())
     };
-    let boot = boot_id().map_err(io_at(Path::new("/proc/sys/kernel/random/boot_id")))?;
+    let boot = boot_id().map_err(io_at(Path::new(crate::os::sys::BOOT_ID_SOURCE)))?;
     let dir = fs::metadata(path).map_err(io_at(path))?;
     let lock = fs::metadata(path.join(LOCK)).map(|lock| which(&lock)).unwrap_or_default();
     // A partition directory may be a symlink to another disk.

@@ -2,17 +2,15 @@
 
 use std::fs::File;
 
-use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
-
 use super::*;
 use crate::log::segment::FileKind;
-use crate::os::{FileSlice, LogFile, Uncached};
+use crate::os::{FileSlice, LogFile, Uncached, sys};
 
 /// Evicts a file from the page cache. Returns whether the file system allowed that.
 fn evict(path: &Path) -> bool {
     let file = File::open(path).expect("opens");
     file.sync_all().expect("syncs");
-    posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
+    sys::evict(&file, 0..1 << 40);
     let file = Arc::new(LogFile::open(path).expect("opens"));
     let mut byte = [0];
     let can_tell = |last| !file.read_cached_at(last, &mut byte).expect("reads");
@@ -111,7 +109,7 @@ fn long_read_does_not_load_its_end_first() {
     let file = File::open(FileKind::Log.path(&log.dir, Offset::ZERO)).expect("opens");
     file.sync_all().expect("syncs");
     let Batches { slice, has_more, .. } = loop {
-        posix_fadvise(&file, ON_DISK.cast_signed(), 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
+        sys::evict(&file, ON_DISK..1 << 40);
         if !log.active().file(&log.dir).expect("opens").is_uncached_at(BYTES_MAX as u64) {
             return println!("skipped: this system cannot evict pages or report them as missing");
         }

@@ -47,7 +47,7 @@ use merge::Merge;
 use options::Options;
 use plan::Plan;
 use printer::Printer;
-use stdout::{FlushUntil, TrackedStdout};
+use stdout::{FlushUntil, TrackedStdout, UNMEASURABLE};
 use tail::TailSearch;
 
 /// Default client properties: commit every second, and find new partitions quickly.
@@ -114,6 +114,9 @@ fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
         failed,
         out,
     };
+    if reader.in_group && !reader.stdout.is_measurable() {
+        out.warn(format!("the last 1 MiB of output will not be committed: {UNMEASURABLE}"));
+    }
     reader.consumer.show_control(options.control);
     let outcome = session.block_on(async {
         if options.last_per_key {

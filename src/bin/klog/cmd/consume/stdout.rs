@@ -12,18 +12,20 @@
 //!
 //! Some parents, such as Node.js, connect stdout to a socket. The kernel discards a socket's data when its reader closes it, so an empty
 //! socket proves a read only while the reader is still connected.
+//!
+//! macOS cannot measure sockets and named pipes. A record then counts as read only once more than a full pipe was written after it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
-use std::io::{self, IoSlice};
+use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::time::{Duration, Instant};
 
-use klog::cluster::unsent_bytes;
+use klog::os::sys;
 use klog::types::{CollectMap as _, Offset, TopicPartition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::{Errno, ReadWriteFlags, pwritev2};
+use rustix::io::Errno;
 
 use crate::output::{is_peer_closed, stdout_error};
 
@@ -37,10 +39,13 @@ const SPIN_TIME: Duration = Duration::from_micros(50);
 const FAST_STEP: Duration = Duration::from_millis(20);
 /// After a step that takes longer than this, the next one shrinks to what the reader can read in this time.
 const SLOW_STEP: Duration = Duration::from_millis(200);
-/// The largest pipe capacity (`/proc/sys/fs/pipe-max-size`), which also exceeds a socket's. Anything written earlier has been read.
+/// The largest pipe capacity (Linux's `fs.pipe-max-size`), which also exceeds a socket's. Anything written earlier has been read.
 const PIPE_BYTES_MAX: usize = 1 << 20;
 /// How long [`TrackedStdout::close`] waits for the reader.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Why records count as read late, and how to avoid it.
+pub const UNMEASURABLE: &str = "this system cannot tell how much of a socket or named pipe was read; pipe the output through 'cat'";
 
 /// The position in the byte stream where a record ends, and the offset after that record.
 #[derive(Debug)]
@@ -56,6 +61,17 @@ enum FileKind {
     Socket,
     /// A file or a terminal. Written data counts as read.
     Other,
+}
+
+impl FileKind {
+    /// Returns the number of unread bytes, or `None` if the system cannot tell. For a socket, only zero or non-zero is meaningful.
+    fn unread(self, file: &File) -> Option<u64> {
+        match self {
+            FileKind::Pipe => sys::unread_pipe_bytes(file),
+            FileKind::Socket => sys::unsent_bytes(file).ok(),
+            FileKind::Other => Some(0),
+        }
+    }
 }
 
 /// When a flush is complete.
@@ -79,12 +95,16 @@ pub enum FlushProgress {
 pub struct TrackedStdout {
     file: File,
     kind: FileKind,
+    /// [`FileKind::unread`], except in tests.
+    measure: fn(FileKind, &File) -> Option<u64>,
+    /// Whether `measure` works while the reader is connected.
+    is_measurable: bool,
     buffer: Vec<u8>,
     /// The length of the buffer's prefix that is already written.
     buffer_written: usize,
     /// The buffer size that triggers a flush.
     step_bytes: usize,
-    /// Whether the file supports `RWF_NOWAIT`.
+    /// Whether the file supports writes that do not block.
     has_nowait: bool,
     /// The total bytes written.
     written: u64,
@@ -108,16 +128,19 @@ impl TrackedStdout {
             file_type if file_type.is_socket() => FileKind::Socket,
             _ => FileKind::Other,
         };
-        Ok(TrackedStdout::new(file, kind, tracks_offsets))
+        Ok(TrackedStdout::new(file, kind, tracks_offsets, FileKind::unread))
     }
 
-    fn new(file: File, kind: FileKind, tracks_offsets: bool) -> TrackedStdout {
+    fn new(file: File, kind: FileKind, tracks_offsets: bool, measure: fn(FileKind, &File) -> Option<u64>) -> TrackedStdout {
+        let is_measurable = measure(kind, &file).is_some() || is_peer_closed(&file);
         TrackedStdout {
             file,
             kind,
+            measure,
+            is_measurable,
             buffer: Vec::with_capacity(FLUSH_BYTES * 2),
             buffer_written: 0,
-            step_bytes: if tracks_offsets && kind != FileKind::Other { 1 } else { FLUSH_BYTES },
+            step_bytes: if tracks_offsets && is_measurable && kind != FileKind::Other { 1 } else { FLUSH_BYTES },
             has_nowait: kind != FileKind::Other,
             written: 0,
             read_len: 0,
@@ -127,6 +150,11 @@ impl TrackedStdout {
             partitions: BTreeMap::new(),
             read_offsets: BTreeMap::new(),
         }
+    }
+
+    /// Returns whether the system reports what the reader has read. If not, see [`UNMEASURABLE`].
+    pub fn is_measurable(&self) -> bool {
+        self.is_measurable
     }
 
     /// Returns the index that identifies `tp` in [`TrackedStdout::end_record`] and [`TrackedStdout::skip_to`].
@@ -185,7 +213,7 @@ impl TrackedStdout {
         let deadline = Instant::now() + wait;
         self.update_read();
         let before = (self.written, self.unread());
-        let waits_for_read = self.tracks_offsets && (until == FlushUntil::Read || self.step_bytes < FLUSH_BYTES);
+        let waits_for_read = self.tracks_offsets && self.is_measurable && (until == FlushUntil::Read || self.step_bytes < FLUSH_BYTES);
         if self.write_until(deadline)? && (!waits_for_read || self.wait_until_read(deadline)?) {
             return Ok(FlushProgress::Complete);
         }
@@ -208,7 +236,7 @@ impl TrackedStdout {
     pub fn close(&mut self) -> io::Result<()> {
         if self.buffered_len() > 0 && self.kind == FileKind::Pipe {
             // If the pipe cannot grow, the reader may still drain it in time.
-            let _ = rustix::pipe::fcntl_setpipe_size(&self.file, PIPE_BYTES_MAX);
+            sys::grow_pipe(&self.file, PIPE_BYTES_MAX);
         }
         self.flush(FlushUntil::Read, CLOSE_TIMEOUT)?;
         match self.buffered_len() {
@@ -229,15 +257,13 @@ impl TrackedStdout {
     fn write_until(&mut self, deadline: Instant) -> io::Result<bool> {
         while self.buffered_len() > 0 {
             let rest = &self.buffer[self.buffer_written..];
-            // Other processes may share the descriptor, so `O_NONBLOCK` must not be set.
             let written = match self.has_nowait {
-                true => pwritev2(&self.file, &[IoSlice::new(rest)], u64::MAX, ReadWriteFlags::NOWAIT),
+                true => sys::write_without_blocking(&self.file, rest),
                 false => rustix::io::write(&self.file, rest),
             };
             match written {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => (self.buffer_written, self.written) = (self.buffer_written + count, self.written + count as u64),
-                // Anonymous pipes support `RWF_NOWAIT` since Linux 6.4. Named pipes do not.
                 Err(Errno::OPNOTSUPP | Errno::NOSYS) if self.has_nowait => self.has_nowait = false,
                 Err(Errno::AGAIN | Errno::INTR) => (),
                 Err(error) => return Err(stdout_error(error.into())),
@@ -282,13 +308,8 @@ impl TrackedStdout {
         }
     }
 
-    /// Returns the number of unread bytes. For a socket, only zero or non-zero is meaningful.
-    fn unread(&self) -> u64 {
-        match self.kind {
-            FileKind::Pipe => rustix::io::ioctl_fionread(&self.file).unwrap_or(0),
-            FileKind::Socket => unsent_bytes(&self.file).unwrap_or(0),
-            FileKind::Other => 0,
-        }
+    fn unread(&self) -> Option<u64> {
+        (self.measure)(self.kind, &self.file)
     }
 
     pub fn is_reader_closed(&self) -> bool {
@@ -299,10 +320,10 @@ impl TrackedStdout {
     fn update_read(&mut self) -> bool {
         let unread = self.unread();
         // Race: closing a socket also empties it, so check that the reader is still connected after the socket was seen empty.
-        let is_exact = self.kind != FileKind::Socket || unread == 0 && !self.is_reader_closed();
-        self.read_len = self.read_len.max(self.written.saturating_sub(if is_exact { unread } else { PIPE_BYTES_MAX as u64 }));
+        let exact = unread.filter(|unread| self.kind != FileKind::Socket || *unread == 0 && !self.is_reader_closed());
+        self.read_len = self.read_len.max(self.written.saturating_sub(exact.unwrap_or(PIPE_BYTES_MAX as u64)));
         self.advance(self.read_len);
-        unread == 0 || self.read_len == self.written
+        unread == Some(0) || self.read_len == self.written
     }
 
     /// Returns whether the reader read everything before the deadline.
@@ -330,7 +351,6 @@ impl TrackedStdout {
 mod tests {
     use std::io::Read;
     use std::os::fd::OwnedFd;
-    use std::os::unix::net::UnixStream;
 
     use super::super::sample::{offset, tp};
     use super::*;
@@ -339,7 +359,7 @@ mod tests {
 
     fn pipe() -> (File, TrackedStdout) {
         let (reader, writer) = rustix::pipe::pipe().unwrap();
-        (File::from(reader), TrackedStdout::new(File::from(writer), FileKind::Pipe, true))
+        (File::from(reader), TrackedStdout::new(File::from(writer), FileKind::Pipe, true, FileKind::unread))
     }
 
     impl TrackedStdout {
@@ -383,6 +403,7 @@ mod tests {
         );
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn records_left_in_a_closed_pipe_are_not_committable() {
         let (mut reader, mut stdout) = pipe();
@@ -404,10 +425,11 @@ mod tests {
     }
 
     /// Node.js connects the stdout of its children to a socket.
+    #[cfg(target_os = "linux")]
     #[test]
     fn records_left_in_a_closed_socket_are_not_committable() {
-        let (mut reader, writer) = UnixStream::pair().unwrap();
-        let mut stdout = TrackedStdout::new(File::from(OwnedFd::from(writer)), FileKind::Socket, true);
+        let (mut reader, writer) = std::os::unix::net::UnixStream::pair().unwrap();
+        let mut stdout = TrackedStdout::new(File::from(OwnedFd::from(writer)), FileKind::Socket, true, FileKind::unread);
         let zero = stdout.index(&tp(0));
         let mut write = |next: i64| {
             stdout.buffer().extend_from_slice(b"ab\n");
@@ -427,6 +449,44 @@ mod tests {
         stdout.buffer().extend_from_slice(b"more\n");
         assert_eq!(stdout.try_flush().unwrap_err().kind(), io::ErrorKind::BrokenPipe);
         assert_eq!(stdout.positions(), at(1));
+    }
+
+    /// macOS discards the contents of a pipe when its reader closes it.
+    #[test]
+    fn pipe_that_is_emptied_by_closing_commits_only_what_was_seen_read() {
+        let (mut reader, mut stdout) = pipe();
+        stdout.measure = |kind, file| kind.unread(file).filter(|_| !is_peer_closed(file));
+        let zero = stdout.index(&tp(0));
+        for next in 1..=3 {
+            stdout.buffer().extend_from_slice(b"a\n");
+            stdout.end_record(zero, offset(next));
+        }
+        stdout.try_flush().unwrap();
+        reader.read_exact(&mut [0; 2]).unwrap();
+        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(1))]));
+        drop(reader);
+        assert_eq!(stdout.flush(FlushUntil::Read, LONG).unwrap_err().kind(), io::ErrorKind::BrokenPipe);
+        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(1))]));
+    }
+
+    #[test]
+    fn unmeasurable_pipe_commits_late_and_does_not_wait() {
+        let (mut reader, writer) = io::pipe().unwrap();
+        let mut stdout = TrackedStdout::new(File::from(OwnedFd::from(writer)), FileKind::Pipe, true, |_, _| None);
+        let reading = std::thread::spawn(move || io::copy(&mut reader, &mut io::sink()).unwrap());
+        let zero = stdout.index(&tp(0));
+        let mut write = |bytes_len, next| {
+            stdout.buffer().resize(bytes_len, b'a');
+            stdout.end_record(zero, offset(next));
+            assert_eq!(stdout.flush(FlushUntil::Read, LONG).unwrap(), FlushProgress::Complete);
+            stdout.positions()
+        };
+        assert!(write(10, 1).is_empty());
+        assert!(write(PIPE_BYTES_MAX - 1, 2).is_empty());
+        assert_eq!(write(1, 3), BTreeMap::from([(tp(0), offset(1))]));
+        assert!(!stdout.is_measurable() && stdout.has_unread());
+        drop(stdout);
+        reading.join().unwrap();
     }
 
     #[test]
@@ -467,6 +527,7 @@ mod tests {
         }
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn first_records_are_written_one_at_a_time() {
         let (mut reader, mut stdout) = pipe();

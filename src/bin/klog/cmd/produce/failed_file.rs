@@ -125,7 +125,8 @@ impl FailedFile {
 fn resolve_links(path: &Path) -> Option<PathBuf> {
     let next = |link: &PathBuf| Some(link.with_file_name(fs::read_link(link).ok()?));
     let hops: Vec<PathBuf> = std::iter::successors(Some(path.to_owned()), next).take(LINKS_MAX).collect();
-    let is_descriptor = |hop: &PathBuf| hop.parent().and_then(|dir| dir.canonicalize().ok()).is_some_and(|dir| dir.starts_with("/proc"));
+    let is_descriptor =
+        |hop: &PathBuf| hop.parent().and_then(|dir| dir.canonicalize().ok()).is_some_and(|dir| klog::os::sys::is_per_process(&dir));
     hops.last().filter(|_| !hops.iter().any(is_descriptor)).cloned()
 }
 

@@ -64,15 +64,20 @@ pub enum FillResult {
 struct PolledFile<'a> {
     file: Rc<File>,
     may_block: bool,
+    /// macOS reports the end of a named pipe only once, so waiting for it again would hang.
+    has_ended: bool,
     shutdown: &'a ShutdownFd,
 }
 
 impl Read for PolledFile<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.has_ended {
+            return Ok(0);
+        }
         if self.may_block && self.shutdown.wait_for(Some(self.file.as_fd()), Some(0))? != Ready::Input {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        (&*self.file).read(buffer)
+        (&*self.file).read(buffer).inspect(|count| self.has_ended = self.may_block && *count == 0 && !buffer.is_empty())
     }
 }
 
@@ -101,7 +106,10 @@ impl<'a> Source<'a> {
         let length = regular.as_ref().map(|metadata| metadata.len());
         let (is_terminal, may_block, file) = (file.is_terminal(), regular.is_none(), Rc::new(file));
         Source {
-            decoder: InputDecoder::new(Box::new(PolledFile { file: Rc::clone(&file), may_block, shutdown }), is_text && !is_terminal),
+            decoder: InputDecoder::new(
+                Box::new(PolledFile { file: Rc::clone(&file), may_block, has_ended: false, shutdown }),
+                is_text && !is_terminal,
+            ),
             is_terminal,
             file,
             may_block,

@@ -49,8 +49,7 @@ pub fn apply_legacy(config: &mut ServerConfig, flags: &mut ClusterFlags, in_cont
     }
     let is_replaced = config.advertise.is_some() || config.settings.contains_key("advertised.listeners");
     if let Some([host, port]) = legacy(["advertised.host.name", "advertised.port"], is_replaced) {
-        let own_name = || std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let host = host.or(config.settings.get("host.name")).cloned().unwrap_or_else(own_name);
+        let host = host.or(config.settings.get("host.name")).cloned().unwrap_or_else(klog::os::sys::host_name);
         let address = parse_advertised_address(&format!("{}:{}", host.trim(), port.map_or("0", String::as_str)));
         config.advertise = Some(to_advertised(address.map_err(|reason| Failure::usage(format!("{reason} (in advertised.host.name)")))?));
     }

@@ -112,8 +112,7 @@ impl Environment {
     pub fn default_data(&self) -> Option<PathBuf> {
         let data = self.bitnami_volume().join("data");
         // A stray KAFKA_CFG_ variable must not move the data off the volume of another image.
-        let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-        let is_mounted = mounts.lines().filter_map(|mount| mount.split(' ').nth(1)).any(|point| point != "/" && data.starts_with(point));
+        let is_mounted = klog::os::sys::mount_points().iter().any(|point| point.parent().is_some() && data.starts_with(point));
         let has_volume = self.is_bitnami() && (is_mounted || self.variables.contains_key("KAFKA_VOLUME_DIR"));
         if has_volume { Some(data) } else { self.variables.get("KLOG_DATA").map(PathBuf::from) }
     }

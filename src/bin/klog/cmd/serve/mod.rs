@@ -18,7 +18,6 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use klog::broker::{Server, ServerConfig, StartError};
 use klog::types::CollectMap as _;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::runtime::Builder;
 
@@ -41,7 +40,8 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     let filter = logging::filter(args.log_level.as_deref(), ctx.out)?;
     let (config, warnings) = server_config::load(&args, &Environment::new(std::env::vars_os()))?;
     let registry = EmbeddedRegistry::prepare(&args.registry, ctx, &config)?;
-    raise_descriptor_limit();
+    // Each connection and segment needs a descriptor, and the usual soft limit is low.
+    klog::os::sys::raise_descriptor_limit();
     // With a handler, a write past `ulimit -f` fails as on a full disk instead of killing the process.
     signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).context("cannot install the SIGXFSZ handler")?;
     let workers_count = klog::broker::prepare_workers();
@@ -63,13 +63,6 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     log.flush_briefly();
     result
-}
-
-/// Raises the soft limit to the hard limit. Each connection and segment needs a descriptor, and the usual soft limit is low.
-fn raise_descriptor_limit() {
-    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    // On failure, the node keeps its inherited limit.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
 async fn serve(config: ServerConfig, registry: Option<EmbeddedRegistry>, out: Output, log: &Log) -> anyhow::Result<()> {

@@ -4,10 +4,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
-use nix::sys::signalfd::SignalFd;
 use nix::sys::termios::{LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr};
-use rustix::event::{PollFd, PollFlags, poll};
-use rustix::io::retry_on_intr;
 
 use crate::error::Failure;
 use crate::process::signals;
@@ -110,11 +107,7 @@ impl EchoGuard {
 
     /// Waits for a line, or fails if a signal arrives first. The signal is delivered when the guard is dropped.
     fn wait_for_line(&self) -> io::Result<()> {
-        let (stdin, signals) = (io::stdin(), SignalFd::new(&EchoGuard::blocked_signals())?);
-        let mut fds = [PollFd::new(&signals, PollFlags::IN), PollFd::new(&stdin, PollFlags::IN)];
-        retry_on_intr(|| poll(&mut fds, None))?;
-        let [signalled, _] = fds;
-        if signalled.revents().is_empty() { Ok(()) } else { Err(io::ErrorKind::Interrupted.into()) }
+        klog::os::sys::wait_readable_unless(io::stdin().as_fd(), &EchoGuard::blocked_signals())
     }
 
     fn interrupt_key(saved: &Termios) -> u8 {

@@ -9,7 +9,7 @@ use std::pin::{Pin, pin};
 use std::task::Poll;
 use std::time::Duration;
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::{PollFd, Timespec, poll};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 
@@ -82,7 +82,7 @@ impl IdleTimer {
 
 /// Returns whether the client has closed its write side or the connection is broken. There may still be unread data.
 fn has_closed(stream: &TcpStream) -> bool {
-    let mut sockets = [PollFd::new(stream, PollFlags::RDHUP)];
+    let mut sockets = [PollFd::new(stream, crate::os::sys::PEER_CLOSED)];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };
     // If `poll` fails, the idle timeout still applies.
     poll(&mut sockets, Some(&now)).is_ok_and(|found| found > 0)

@@ -5,20 +5,18 @@
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd};
 
-use nix::sys::socket::{MsgFlags, send, sendmsg, setsockopt, sockopt};
+use nix::sys::socket::{send, sendmsg};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
+use crate::os::sys::{MORE_FOLLOWS, NO_SIGPIPE, set_corked};
 use crate::os::{FileSlice, PAGE_BYTES, sendfile};
 
 /// The buffer capacity that an outbox keeps between responses.
 const KEPT_BYTES: usize = 64 << 10;
-
-/// `MSG_MORE`, which `nix` does not define. It tells the kernel to wait for more data before sending a packet.
-const MORE: MsgFlags = MsgFlags::from_bits_retain(nix::libc::MSG_MORE);
 
 /// The result of a non-blocking send.
 pub enum SendStatus {
@@ -89,10 +87,10 @@ impl Outbox {
         // separate packet and wake the client again.
         let is_region_followed =
             self.responses.writer.gaps.get(self.gaps_sent).is_some_and(|gap| gap.at < self.responses.writer.bytes.len());
-        let is_corked = is_region_followed && setsockopt(stream, sockopt::TcpCork, &true).is_ok();
+        let is_corked = is_region_followed && set_corked(stream, true).is_ok();
         let sent = self.send_now_parts(stream);
         if is_corked {
-            setsockopt(stream, sockopt::TcpCork, &false)?;
+            set_corked(stream, false)?;
         }
         sent
     }
@@ -131,14 +129,14 @@ impl Outbox {
         if self.sent < until {
             let part = self.responses.writer.bytes.get(self.sent..until).unwrap_or(&[]);
             let Some(slice) = gap.and(self.responses.slices.front()) else {
-                self.sent += stream.try_io(Interest::WRITABLE, || Ok(send(stream.as_raw_fd(), part, MsgFlags::MSG_NOSIGNAL)?))?;
+                self.sent += stream.try_io(Interest::WRITABLE, || Ok(send(stream.as_raw_fd(), part, NO_SIGPIPE)?))?;
                 return Ok(self.sent == self.responses.writer.bytes.len() && self.done());
             };
             // `MSG_MORE` holds these bytes in the kernel, so that they share a packet with the region. The part of a large region before
             // its first page boundary is copied and sent with them.
             let mut page = [0; PAGE_BYTES];
             let parts = [IoSlice::new(part), IoSlice::new(slice.unaligned(&mut page))];
-            let flags = MORE.union(MsgFlags::MSG_NOSIGNAL);
+            let flags = MORE_FOLLOWS.union(NO_SIGPIPE);
             let sent = stream.try_io(Interest::WRITABLE, || Ok(sendmsg::<()>(stream.as_raw_fd(), &parts, &[], flags, None)?))?;
             let of_part = sent.min(part.len());
             self.sent += of_part;
@@ -215,15 +213,14 @@ pub async fn load(region: FileSlice) {
 mod tests {
     use std::sync::Arc;
 
-    use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
-    use nix::sys::socket::getsockopt;
     use tokio::io::AsyncReadExt as _;
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::os::{LogFile, packets_sent};
+    use crate::os::LogFile;
     use crate::wire::codec::Gap;
 
+    #[cfg(all(target_os = "linux", not(feature = "portable")))]
     #[test]
     fn load_also_reads_ahead() {
         // More than the kernel reads ahead by itself.
@@ -236,7 +233,7 @@ mod tests {
         let both = FileSlice { file, position: 0, bytes_len: 2 * REGION - 1, lease: None };
         // The kernel may evict the pages at any time.
         let is_loaded = |_| {
-            posix_fadvise(std::fs::File::open(&path).expect("opens"), 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).expect("advises");
+            both.file.evict(0..2 * REGION as u64);
             // Dropping a runtime waits for its blocking threads.
             tokio::runtime::Builder::new_current_thread().build().expect("a runtime").block_on(load(both.part(0, REGION)));
             both.is_in_memory()
@@ -245,8 +242,8 @@ mod tests {
     }
 
     /// Sends file regions, given as position and length, with bytes before each and `suffix` after the last. Checks that everything
-    /// arrives, and returns the number of packets.
-    async fn check(regions: &[(usize, usize)], suffix: &[u8]) -> u32 {
+    /// arrives, and returns the sending socket.
+    async fn check(regions: &[(usize, usize)], suffix: &[u8]) -> TcpStream {
         let dir = tempfile::tempdir().expect("a directory");
         let file = LogFile::open(&dir.path().join("a")).expect("opens");
         let bytes: Vec<u8> = (0..1u32 << 16).flat_map(u32::to_be_bytes).collect();
@@ -275,10 +272,10 @@ mod tests {
         while !matches!(outbox.send_now(&ours).expect("sends"), SendStatus::All) {
             ours.writable().await.expect("can be written to");
         }
-        let packets_count = packets_sent(&ours);
-        assert_eq!(getsockopt(&ours, sockopt::TcpCork), Ok(false), "nothing is held back");
+        #[cfg(target_os = "linux")]
+        assert_eq!(nix::sys::socket::getsockopt(&ours, nix::sys::socket::sockopt::TcpCork), Ok(false), "nothing is held back");
         assert!(reading.await.expect("no panic"));
-        packets_count
+        ours
     }
 
     #[tokio::test]
@@ -287,10 +284,12 @@ mod tests {
         check(&[(5, 100), (5, PAGE_BYTES - 5), (4095, 2), (4096, 4096), (4097, 70_000), (4095, 140_000), (1, (1 << 18) - 1)], b"").await;
     }
 
+    #[cfg(all(target_os = "linux", not(feature = "portable")))]
     #[tokio::test]
     async fn bytes_after_a_region_share_its_packet() {
-        assert_eq!(check(&[(4000, 5000)], b"").await, 1);
-        assert_eq!(check(&[(4000, 5000)], b"end").await, 1);
-        assert_eq!(check(&[(4000, 500), (8192, 500), (0, 500)], b"").await, 1);
+        use crate::os::sys::packets_sent;
+        assert_eq!(packets_sent(&check(&[(4000, 5000)], b"").await), 1);
+        assert_eq!(packets_sent(&check(&[(4000, 5000)], b"end").await), 1);
+        assert_eq!(packets_sent(&check(&[(4000, 500), (8192, 500), (0, 500)], b"").await), 1);
     }
 }

@@ -5,7 +5,7 @@ use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 
 use bytes::{BufMut as _, BytesMut};
-use nix::sys::socket::{MsgFlags, sendmsg};
+use nix::sys::socket::sendmsg;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection};
@@ -47,7 +47,7 @@ impl Write for SocketIo<'_> {
 
     /// The default would make one system call per TLS record.
     fn write_vectored(&mut self, records: &[IoSlice<'_>]) -> io::Result<usize> {
-        let send = || Ok(sendmsg::<()>(self.0.as_raw_fd(), records, &[], MsgFlags::MSG_NOSIGNAL, None)?);
+        let send = || Ok(sendmsg::<()>(self.0.as_raw_fd(), records, &[], crate::os::sys::NO_SIGPIPE, None)?);
         self.0.try_io(Interest::WRITABLE, send)
     }
 

@@ -240,20 +240,16 @@ fn requests(metrics: &RequestMetrics, page: &mut Page) {
     }
 }
 
-/// Adds the process metrics, from `/proc`.
+/// Adds the process metrics.
 fn process(page: &mut Page) {
     page.add("klog_build_info", "gauge", "The running klog version.", vec![(format!("version=\"{}\"", env!("CARGO_PKG_VERSION")), 1.0)]);
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let bytes = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-        Some(line.split_whitespace().next()?.parse::<f64>().ok()? * 1024.0)
-    };
+    let memory = crate::os::sys::memory_use(None).unwrap_or_default();
     for (name, help, value) in [
-        ("process_resident_memory_bytes", "Resident memory in bytes, including mapped log files.", bytes("VmRSS:")),
-        ("klog_process_private_memory_bytes", "Resident anonymous memory in bytes.", bytes("RssAnon:")),
-        ("process_open_fds", "Number of open file descriptors.", std::fs::read_dir("/proc/self/fd").ok().map(|open| open.count() as f64)),
+        ("process_resident_memory_bytes", "Resident memory in bytes, including mapped log files.", memory.resident_bytes),
+        ("klog_process_private_memory_bytes", "Resident anonymous memory in bytes.", memory.private_bytes),
+        ("process_open_fds", "Number of open file descriptors.", crate::os::sys::descriptors_count().map(|count| count as u64)),
     ] {
-        value.into_iter().for_each(|value| page.gauge(name, help, value));
+        value.into_iter().for_each(|value| page.gauge(name, help, value as f64));
     }
 }
 

@@ -10,7 +10,7 @@ use klog::types::TopicPartition;
 use super::queue::Queue;
 use crate::cmd::consume::POLL_TIMEOUT;
 use crate::cmd::consume::printer::Printer;
-use crate::cmd::consume::stdout::{FlushProgress, FlushUntil, TrackedStdout};
+use crate::cmd::consume::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
 
 /// The most records that are acquired at a time. It is the Java consumer's default.
 const WINDOW_MAX: usize = 500;
@@ -20,6 +20,8 @@ const WINDOW_TIME: Duration = Duration::from_millis(200);
 /// Prints records until the queue closes or one cannot be printed.
 pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>) -> anyhow::Result<()> {
     let mut writer = RecordWriter { stdout: TrackedStdout::open(true)?, printer, unread: Vec::new() };
+    // Records that are never accepted would use up their delivery attempts.
+    anyhow::ensure!(writer.stdout.is_measurable(), "cannot acknowledge records: {UNMEASURABLE}");
     let mut window = 1;
     while queue.is_open() {
         if writer.stdout.is_reader_closed() {

@@ -1,0 +1,428 @@
+//! Linux's answers to questions that POSIX cannot ask, mostly from `/proc` and `/sys`.
+#![allow(unsafe_code)]
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::os::fd::{AsFd, AsRawFd as _, RawFd};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use nix::libc::{self, TIOCOUTQ, c_int, ioctl, siginfo_t};
+use nix::spawn::PosixSpawnFlags;
+use nix::sys::signal::Signal;
+use nix::sys::socket::Backlog;
+use nix::sys::stat::{major, minor};
+use rustix::event::PollFlags;
+
+use super::{MemoryUse, ProcessState};
+
+/// The longest queue of connections that a listener may have.
+pub const BACKLOG_MAX: Backlog = Backlog::MAXALLOWABLE;
+/// The source of [`boot_id`], for error messages.
+pub const BOOT_ID_SOURCE: &str = "/proc/sys/kernel/random/boot_id";
+/// The system's own error number for a damaged file system or device.
+pub const DAMAGE_ERRNO: c_int = libc::EUCLEAN;
+/// Whether `flock` and POSIX record locks are independent, so that excluding both kinds takes both.
+pub const HAS_INDEPENDENT_LOCKS: bool = true;
+/// The poll event of a socket whose peer has closed its write side, even if unread data remains.
+pub const PEER_CLOSED: PollFlags = PollFlags::RDHUP;
+/// The flags that detach a spawned process: `POSIX_SPAWN_SETSID`, which `nix` does not define.
+pub const SPAWN_DETACHED: PosixSpawnFlags = PosixSpawnFlags::from_bits_retain(0x80);
+
+/// The size of a "kB" in `/proc/PID/status`.
+const STATUS_UNIT: u64 = 1024;
+/// The kernel's flag for an exiting thread (`include/linux/sched.h`).
+const PF_EXITING: u32 = 4;
+/// The initial buffer size for `cmdline` and `environ`. Each must be read with a single call to be consistent.
+const READ_BUFFER_BYTES: usize = 16 << 10;
+/// How many times to retry an empty read. Wrappers such as `env` and `nice` call `execve` several times in a row.
+const EMPTY_READS_MAX: u32 = 4;
+/// How long to wait for an `execve` to complete.
+const EXEC_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Returns the id of the current boot. While it is unchanged, the page cache has survived unless the file system was remounted.
+pub fn boot_id() -> io::Result<String> {
+    Ok(fs::read_to_string(BOOT_ID_SOURCE)?.trim().to_owned())
+}
+
+/// Returns a number that changes each time the file system on `device` (`st_dev`) is mounted, but not for bind mounts. Unmounting a volume
+/// discards its page cache.
+///
+/// The number is the inode of the file system's directory in `/sys/fs`. Returns `None` if it has none.
+pub fn mount_id(device: u64) -> Option<u64> {
+    mount_id_in(Path::new("/sys"), device)
+}
+
+fn mount_id_in(sys: &Path, device: u64) -> Option<u64> {
+    let block = fs::read_link(sys.join(format!("dev/block/{}:{}", major(device), minor(device)))).ok()?;
+    let name = block.file_name()?;
+    ["ext4", "xfs", "f2fs"].into_iter().find_map(|kind| Some(fs::metadata(sys.join("fs").join(kind).join(name)).ok()?.ino()))
+}
+
+/// Returns the mount points of this process, which in a container include its volumes.
+pub fn mount_points() -> Vec<PathBuf> {
+    let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+    mounts.lines().filter_map(|mount| mount.split(' ').nth(1)).map(PathBuf::from).collect()
+}
+
+/// Returns the current path of an open file.
+pub fn path_of(file: &File) -> Option<PathBuf> {
+    fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()
+}
+
+/// Returns a limit of descriptors that applies even if `ulimit -n` is higher.
+pub fn descriptor_ceiling() -> Option<u64> {
+    None
+}
+
+/// Returns how many descriptors this process has open.
+pub fn descriptors_count() -> Option<usize> {
+    fs::read_dir("/proc/self/fd").ok().map(Iterator::count)
+}
+
+/// Returns the descriptors that a process spawned with [`SPAWN_DETACHED`] may inherit unless they are closed explicitly.
+pub fn inheritable_descriptors() -> io::Result<Vec<RawFd>> {
+    Ok(fs::read_dir("/proc/self/fd")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect())
+}
+
+/// Returns how many memory mappings a process may have.
+pub fn mappings_max() -> Option<u64> {
+    fs::read_to_string("/proc/sys/vm/max_map_count").ok()?.trim().parse().ok()
+}
+
+/// Returns the RAM of the machine.
+pub fn ram_bytes() -> Option<u64> {
+    nix::sys::sysinfo::sysinfo().ok().map(|info| info.ram_total())
+}
+
+/// Returns the memory limit of this process's container or service, in bytes.
+pub fn container_memory_limit() -> Option<u64> {
+    limit_of_groups(&fs::read_to_string("/proc/self/cgroup").unwrap_or_default(), Path::new("/sys/fs/cgroup"))
+}
+
+/// Returns the lowest memory limit of `groups` and their ancestors. `groups` has lines of `NUMBER:CONTROLLERS:PATH`, see cgroups(7). A
+/// container may see the host's path there while its own group is the root of `mounted`.
+fn limit_of_groups(groups: &str, mounted: &Path) -> Option<u64> {
+    let files = groups.lines().filter_map(|line| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
+        let (top, name) = match controllers {
+            "" => (mounted.to_path_buf(), "memory.max"),
+            _ if controllers.split(',').any(|controller| controller == "memory") => (mounted.join(controllers), "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        Some(Path::new(path).ancestors().map(move |group| top.join(group).join(name)))
+    });
+    // "Unlimited" is `max` in cgroup v2, which fails to parse, and a huge number in v1.
+    files.flatten().filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
+}
+
+/// Returns the memory use of a process, or of this one if `pid` is `None`.
+pub fn memory_use(pid: Option<i32>) -> io::Result<MemoryUse> {
+    let status = fs::read(pid.map_or_else(|| "/proc/self/status".to_owned(), |pid| format!("/proc/{pid}/status")))?;
+    let status = String::from_utf8_lossy(&status);
+    let bytes = |key| first_word_after(&status, key)?.parse::<u64>().ok()?.checked_mul(STATUS_UNIT);
+    Ok(MemoryUse { resident_bytes: bytes("VmRSS:"), private_bytes: bytes("RssAnon:") })
+}
+
+/// Returns whether the terminal sent a signal, as for Ctrl-C, and not a process with `kill`.
+pub fn is_from_terminal(signal: &siginfo_t) -> bool {
+    signal.si_code == libc::SI_KERNEL
+}
+
+/// Returns whether a process ignores a signal.
+pub fn ignores_signal(pid: i32, signal: Signal) -> bool {
+    let mask = status_field(pid, "SigIgn:").and_then(|mask| u64::from_str_radix(&mask, 16).ok());
+    mask.is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
+}
+
+/// Returns whether no thread of a process is running.
+pub fn all_threads_stopped(pid: i32) -> bool {
+    let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else { return true };
+    threads.flatten().all(|thread| {
+        let line = read_lossy(thread.path().join("stat"));
+        // A thread that has exited counts as stopped.
+        line.and_then(|line| parse_stat(&line)).is_none_or(|(state, _)| state != ProcessState::Running)
+    })
+}
+
+/// Returns the state and start time of a process, even of one that has exited and is not yet reaped. It reads the main thread's `stat`.
+///
+/// `/proc/PID/stat` is not used because QEMU, which runs containers of other architectures, fakes that file for the process itself. Its
+/// start time then differs from what other processes see.
+pub fn process_state(pid: i32) -> Option<(ProcessState, u64)> {
+    parse_stat(&read_lossy(format!("/proc/{pid}/task/{pid}/stat"))?)
+}
+
+fn parse_stat(text: &str) -> Option<(ProcessState, u64)> {
+    // The name is in parentheses and may itself contain parentheses and spaces, so count fields from the last `)`.
+    let (_, rest) = text.rsplit_once(')')?;
+    let mut fields = rest.split_whitespace();
+    let state = fields.next()?;
+    // Field 9, `flags`, and field 20, `num_threads`; the state was field 3.
+    let flags: u32 = fields.nth(5)?.parse().ok()?;
+    let threads: u32 = fields.nth(10)?.parse().ok()?;
+    let process_state = match state {
+        // The line describes the main thread. The other threads of a killed process exit in any order. Until the last one has, the process
+        // holds its files and ports and cannot be reaped.
+        "Z" if threads > 1 => ProcessState::Ending,
+        "Z" | "X" | "x" => ProcessState::Gone,
+        _ if flags & PF_EXITING != 0 => ProcessState::Ending,
+        "T" | "t" => ProcessState::Paused,
+        _ => ProcessState::Running,
+    };
+    // Field 22, `starttime`.
+    Some((process_state, fields.nth(1)?.parse().ok()?))
+}
+
+/// Returns the arguments of a process, including its name.
+pub fn command_line(pid: i32) -> Vec<String> {
+    let bytes = read_proc_file(pid, "cmdline");
+    let args = bytes.split(|byte| *byte == 0).map(|word| String::from_utf8_lossy(word).into_owned());
+    let mut args: Vec<String> = args.collect();
+    // Each argument ends with a NUL, so the last element is empty.
+    args.pop();
+    args
+}
+
+/// Returns the initial environment of a process as `NAME=VALUE` entries. It is empty if access is denied.
+pub fn variables(pid: i32) -> impl Iterator<Item = Vec<u8>> {
+    read_proc_file(pid, "environ").split(|byte| *byte == 0).map(<[u8]>::to_vec).collect::<Vec<_>>().into_iter()
+}
+
+/// Reads `cmdline` or `environ`. Both are empty during `execve`, and a descriptor opened before it reads EOF, so empty reads are retried.
+fn read_proc_file(pid: i32, name: &str) -> Vec<u8> {
+    let (deadline, mut bytes, mut empty_count) = (Instant::now() + EXEC_TIMEOUT, vec![0; READ_BUFFER_BYTES], 0);
+    loop {
+        let Ok(len) = fs::File::open(format!("/proc/{pid}/{name}")).and_then(|mut file| file.read(&mut bytes)) else { return Vec::new() };
+        match len {
+            0 if is_in_exec(pid) && Instant::now() < deadline => std::thread::park_timeout(POLL_INTERVAL),
+            // An `execve` may have completed just after the read.
+            0 if empty_count < EMPTY_READS_MAX => empty_count += 1,
+            _ if len == bytes.len() => bytes.resize(2 * len, 0),
+            _ => return bytes[..len].to_vec(),
+        }
+    }
+}
+
+/// Whether the process is inside `execve`: it has memory (`vsize`, field 23 of `stat`) but no code yet (`startcode`, field 26).
+///
+/// The kernel sets `startcode` after the environment. gVisor reports 0 for every process, which the check of our own pid detects.
+fn is_in_exec(pid: i32) -> bool {
+    let lacks_code = |pid: i32| {
+        let text = read_lossy(format!("/proc/{pid}/task/{pid}/stat")).unwrap_or_default();
+        let field = |number: usize| text.rsplit_once(')')?.1.split_whitespace().nth(number - 3);
+        field(23) != Some("0") && field(26) == Some("0")
+    };
+    lacks_code(pid) && !lacks_code(std::process::id().cast_signed())
+}
+
+/// Reads a file that contains a process name. The kernel truncates the name to 15 bytes, possibly inside a UTF-8 sequence.
+fn read_lossy(path: impl AsRef<Path>) -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned())
+}
+
+/// Returns the first word after `key` in `/proc/PID/status`.
+fn status_field(pid: i32, key: &str) -> Option<String> {
+    first_word_after(&read_lossy(format!("/proc/{pid}/status"))?, key).map(str::to_owned)
+}
+
+fn first_word_after<'a>(text: &'a str, key: &str) -> Option<&'a str> {
+    text.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()
+}
+
+/// Returns the ids of all visible processes.
+pub fn all_pids() -> impl Iterator<Item = i32> {
+    fs::read_dir("/proc").into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+}
+
+/// Returns the real user id, which a setuid program does not change.
+pub fn user_of(pid: i32) -> Option<u32> {
+    status_field(pid, "Uid:")?.parse().ok()
+}
+
+/// Returns the pid that holds the `flock` on a file.
+pub fn lock_holder(path: &Path) -> Option<i32> {
+    let inode = fs::metadata(path).ok()?.ino();
+    let locks = fs::read_to_string("/proc/locks").ok()?;
+    // A line looks like `1: FLOCK  ADVISORY  WRITE 4711 08:01:131076 0 EOF`. The device is ignored, because some file systems report a
+    // different one here.
+    locks.lines().find_map(|line| {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let holds = fields.get(1) == Some(&"FLOCK") && fields.get(5)?.rsplit(':').next()?.parse() == Ok(inode);
+        holds.then(|| fields.get(4)?.parse().ok())?
+    })
+}
+
+/// Returns the lowest port that the system assigns to outgoing connections.
+pub fn ephemeral_port_min() -> Option<u16> {
+    fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?.split_whitespace().next()?.parse().ok()
+}
+
+/// Returns the process that listens on a TCP port, if its descriptors are visible to us.
+pub fn port_holder(port: u16) -> Option<i32> {
+    let inodes: Vec<u64> = listening().into_iter().filter(|(taken, _)| *taken == port).map(|(_, inode)| inode).collect();
+    all_pids().find(|pid| sockets(*pid).iter().any(|(_, inode)| inodes.contains(inode)))
+}
+
+/// Returns the descriptor and port of each TCP socket on which a process listens.
+pub fn listeners_of(pid: i32) -> Vec<(RawFd, u16)> {
+    let own = sockets(pid);
+    listening().into_iter().filter_map(|(port, inode)| Some((own.iter().find(|(_, own)| *own == inode)?.0, port))).collect()
+}
+
+/// Returns the descriptors of the sockets that a process has open.
+pub fn sockets_of(pid: i32) -> Vec<RawFd> {
+    sockets(pid).into_iter().map(|(descriptor, _)| descriptor).collect()
+}
+
+/// Returns the port and inode of every listening TCP socket on this machine.
+fn listening() -> Vec<(u16, u64)> {
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(|path| fs::read_to_string(path).unwrap_or_default());
+    tables.iter().flat_map(|table| table.lines()).filter_map(parse_listening).collect()
+}
+
+/// Parses a line of `/proc/net/tcp`, such as `0: 0100007F:2384 00000000:0000 0A … uid timeout inode`. State 0A is LISTEN.
+fn parse_listening(line: &str) -> Option<(u16, u64)> {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let (_, port) = fields.get(1)?.rsplit_once(':')?;
+    (*fields.get(3)? == "0A").then_some(())?;
+    Some((u16::from_str_radix(port, 16).ok()?, fields.get(9)?.parse().ok()?))
+}
+
+/// Returns the descriptor and inode of each socket that a process has open.
+fn sockets(pid: i32) -> Vec<(i32, u64)> {
+    let Ok(open) = fs::read_dir(format!("/proc/{pid}/fd")) else { return Vec::new() };
+    let socket = |entry: fs::DirEntry| {
+        let target = fs::read_link(entry.path()).ok()?;
+        let inode = target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()?;
+        Some((entry.file_name().to_str()?.parse().ok()?, inode))
+    };
+    open.filter_map(|entry| socket(entry.ok()?)).collect()
+}
+
+/// Returns how many bytes written to a pipe are still unread, or `None` if the system cannot tell.
+pub fn unread_pipe_bytes(pipe: &File) -> Option<u64> {
+    rustix::io::ioctl_fionread(pipe).ok()
+}
+
+/// Returns how many bytes are in a socket's send queue (`SIOCOUTQ`).
+///
+/// On macOS this always fails. For a local socket this is 0 once the peer has read everything. Until then it includes overhead, and so exceeds the bytes written.
+pub fn unsent_bytes(socket: &impl AsFd) -> io::Result<u64> {
+    let mut held: c_int = 0;
+    // SAFETY: the ioctl writes one `int` to `held`, which outlives the call. The descriptor is borrowed, hence open.
+    let done = unsafe { ioctl(socket.as_fd().as_raw_fd(), TIOCOUTQ, &raw mut held) };
+    if done == 0 { Ok(u64::try_from(held).unwrap_or(0)) } else { Err(io::Error::last_os_error()) }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::io::Write as _;
+    use std::os::unix::net::UnixStream;
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    #[test]
+    fn a_name_with_parentheses_does_not_shift_the_fields() {
+        let rest = "1 2 3 4 5 64 7 8 9 10 11 12 13 14 15 16 1 18 4711 20";
+        assert_eq!(parse_stat(&format!("7 (a) b) S {rest}")), Some((ProcessState::Running, 4711)));
+        assert_eq!(parse_stat(&format!("7 (a) T {rest}")), Some((ProcessState::Paused, 4711)));
+        assert_eq!(parse_stat(&format!("7 (a) Z {rest}")), Some((ProcessState::Gone, 4711)));
+        assert_eq!(parse_stat("7 (a) S 1"), None);
+    }
+
+    #[test]
+    fn a_process_has_ended_with_its_last_thread() {
+        let line = |threads: u32| format!("7 (a) Z 1 2 3 4 5 64 7 8 9 10 11 12 13 14 15 16 {threads} 18 4711 20");
+        assert_eq!(parse_stat(&line(2)), Some((ProcessState::Ending, 4711)));
+        assert_eq!(parse_stat(&line(1)), Some((ProcessState::Gone, 4711)));
+        let ending = "7 (a) R 1 2 3 4 5 4194308 7 8 9 10 11 12 13 14 15 16 1 18 4711 20";
+        assert_eq!(parse_stat(ending), Some((ProcessState::Ending, 4711)));
+    }
+
+    /// `spawn` returns during the child's `execve`, and each `env` calls `execve` again.
+    #[test]
+    fn environment_is_complete_during_exec() {
+        for _ in 0..50 {
+            let mut child = Command::new("env").args(["env", "env", "cat"]).stdin(Stdio::piped()).spawn().unwrap();
+            let pid = child.id().cast_signed();
+            let counts = BTreeSet::from_iter((0..50).map(|_| variables(pid).filter(|pair| !pair.is_empty()).count()));
+            child.wait().unwrap();
+            assert_eq!(counts, BTreeSet::from([std::env::vars_os().count()]));
+        }
+    }
+
+    #[test]
+    fn the_holder_of_a_lock_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("lock");
+        let file = fs::File::create(&path).unwrap();
+        assert_eq!(lock_holder(&path), None);
+        file.lock().unwrap();
+        assert_eq!(lock_holder(&path), Some(std::process::id().cast_signed()));
+    }
+
+    #[test]
+    fn parses_proc_net_tcp() {
+        let line = "   3: 0100007F:2384 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 77310 1 0";
+        assert_eq!(parse_listening(line), Some((9092, 77310)));
+        assert_eq!(parse_listening(&line.replace(" 0A ", " 01 ")), None);
+        assert_eq!(parse_listening("  sl  local_address rem_address   st"), None);
+    }
+
+    #[test]
+    fn lowest_limit_of_a_cgroup_and_its_ancestors_applies() {
+        let mounted = tempfile::tempdir().expect("a directory");
+        for (file, text) in [
+            ("pod/memory.max", "200\n"),
+            ("pod/node/memory.max", "max\n"),
+            ("pod/small/memory.max", "100\n"),
+            ("memory/memory.limit_in_bytes", "300\n"),
+        ] {
+            let file = mounted.path().join(file);
+            fs::create_dir_all(file.parent().expect("has one")).and_then(|()| fs::write(file, text)).expect("writes");
+        }
+        for (groups, limit) in [
+            ("0::/pod/node\n", Some(200)),
+            ("0::/pod/small\n", Some(100)),
+            ("0::/\n", None),
+            ("5:cpu:/pod\n4:memory:/docker/a:b\n0::/\n", Some(300)),
+            ("", None),
+        ] {
+            assert_eq!(limit_of_groups(groups, mounted.path()), limit, "{groups}");
+        }
+    }
+
+    #[test]
+    fn remount_changes_the_mount_id() {
+        let sys = tempfile::tempdir().expect("a directory");
+        let (sys, device) = (sys.path(), nix::sys::stat::makedev(7, 3));
+        fs::create_dir_all(sys.join("dev/block")).expect("creates");
+        std::os::unix::fs::symlink("../../devices/virtual/block/loop3", sys.join("dev/block/7:3")).expect("links");
+        assert_eq!(mount_id_in(sys, device), None);
+        let [first, second] = ["before", "last"].map(|name| {
+            fs::create_dir_all(sys.join("fs/xfs/loop3")).expect("creates");
+            let mount = mount_id_in(sys, device);
+            fs::rename(sys.join("fs"), sys.join(name)).expect("is moved");
+            mount.expect("is mounted")
+        });
+        assert_ne!(first, second);
+    }
+
+    #[test]
+    fn send_queue_is_empty_after_the_peer_reads_everything() {
+        let (mut reader, mut writer) = UnixStream::pair().expect("a pair");
+        assert_eq!(unsent_bytes(&writer).expect("a socket"), 0);
+        writer.write_all(b"ab").expect("fits");
+        reader.read_exact(&mut [0]).expect("reads");
+        assert!(unsent_bytes(&writer).expect("a socket") > 0);
+        reader.read_exact(&mut [0]).expect("reads");
+        assert_eq!(unsent_bytes(&writer).expect("a socket"), 0);
+        assert!(unsent_bytes(&tempfile::tempfile().expect("a file")).is_err());
+    }
+}
