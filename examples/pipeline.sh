@@ -20,8 +20,10 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM
 fail() { echo "pipeline: FAILED: $*" >&2; exit 1; }
+# BSD wc pads its result with spaces.
+count() { cat "$@" | wc -l | tr -d ' '; }
 
-nodes=$(echo "$KLOG_BROKERS" | tr ',' '\n' | wc -l)
+nodes=$(echo "$KLOG_BROKERS" | tr ',' '\n' | count)
 topic=pipeline-$$ group=pipeline-$$
 if [ "$nodes" -ge 3 ]; then
     "$klog" topic create "$topic" -p 6 -r 3 -c min.insync.replicas=2 >&2
@@ -30,7 +32,8 @@ else
 fi
 echo "pipeline: producing $lines lines to topic $topic (6 partitions) at $KLOG_BROKERS" >&2
 
-seq "$lines" | sed 's/^/order /' >"$work/sent"
+# BSD seq would print a million as 1e+06.
+awk -v lines="$lines" 'BEGIN { for (i = 1; i <= lines; i++) print "order " i }' >"$work/sent"
 keyed() { awk '{ print "key" $2 % 1000 "\t" $0 }'; }
 mkfifo "$work/pipe"
 "$klog" produce "$topic" -K "$(printf '\t')" <"$work/pipe" & producer=$!
@@ -55,10 +58,10 @@ exec 3>&-
 wait "$producer" || fail "klog produce exited with status $?"
 
 tries=0
-until [ "$(cat "$work/one" "$work/two" | wc -l)" -ge "$lines" ]; do
+until [ "$(count "$work/one" "$work/two")" -ge "$lines" ]; do
     kill -0 "$one" 2>/dev/null && kill -0 "$two" 2>/dev/null || fail "a group member exited early"
     tries=$((tries + 1))
-    [ "$tries" -le 300 ] || fail "after 30 s only $(cat "$work/one" "$work/two" | wc -l) of $lines lines were consumed"
+    [ "$tries" -le 300 ] || fail "after 30 s only $(count "$work/one" "$work/two") of $lines lines were consumed"
     sleep 0.1
 done
 
@@ -71,6 +74,6 @@ children=''
 sort "$work/sent" >"$work/sent.sorted"
 sort "$work/one" "$work/two" >"$work/read.sorted"
 cmp "$work/sent.sorted" "$work/read.sorted" >&2 || fail "the consumed lines differ from the produced lines"
-echo "pipeline: member one read $(wc -l <"$work/one") lines, member two $(wc -l <"$work/two")" >&2
+echo "pipeline: member one read $(count "$work/one") lines, member two $(count "$work/two")" >&2
 "$klog" group describe "$group" >&2
 echo "pipeline: $lines lines in, $lines out, every line exactly once"

@@ -26,3 +26,32 @@ jobs:
       # The script installs system packages, and the tests create namespaces.
       - name: Run all checks
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+
+  # The code that macOS uses, as far as Linux can check it.
+  portable:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal --component clippy --target aarch64-apple-darwin && rustup default 1.95
+      - name: Lint and link for macOS
+        run: .ci/macos
+      - name: Run the tests with the portable code
+        run: CI='' cargo test --locked --features portable --no-fail-fast
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/macos-tools
+      - name: Run the demo
+        run: cargo run --locked -- cluster run -- sh examples/pipeline.sh
+      # The tests use GNU timeout. Without CI, those that need a Linux namespace are skipped.
+      - name: Run the tests
+        if: ${{ !cancelled() }}
+        run: |
+          brew install coreutils
+          ulimit -n 10240
+          CI='' cargo test --locked --no-fail-fast

@@ -1,4 +1,5 @@
-# Builds all packages for x86-64 and ARM64. A tag also creates a draft release. Nothing is sent to a package registry.
+# Builds all packages for Linux (x86-64 and ARM64) and macOS (ARM64). A tag also creates a draft release.
+# Nothing is sent to a package registry.
 name: Release
 
 on:
@@ -34,8 +35,25 @@ jobs:
           name: ${{ matrix.arch }}
           path: klog
 
+  # If this job fails, the release has only the packages for Linux.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 120
+    continue-on-error: true
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/macos-tools
+      - name: Build
+        run: cargo build --profile lto --locked --bin klog && cp target/lto/klog klog
+      - name: Run a pipeline through a leader failure
+        run: ./klog cluster run -- sh examples/pipeline.sh
+      - uses: actions/upload-artifact@v4
+        with:
+          name: macos
+          path: klog
+
   packages:
-    needs: binary
+    needs: [binary, macos]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
@@ -47,7 +65,8 @@ jobs:
       - name: Build the packages and SHA256SUMS
         run: |
           chmod +x binaries/*/klog
-          packaging/build-packages --binary binaries/x86_64/klog --binary binaries/aarch64/klog --out dist
+          binaries=(binaries/*/klog)
+          packaging/build-packages "${binaries[@]/#/--binary=}" --out dist
       - uses: actions/upload-artifact@v4
         with:
           name: packages

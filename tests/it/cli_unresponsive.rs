@@ -65,7 +65,8 @@ mod socket {
     impl Full {
         pub fn bind() -> Full {
             use std::os::fd::AsRawFd as _;
-            let socket = socket(AddressFamily::Inet, SockType::Stream, SockFlag::SOCK_CLOEXEC, None).unwrap();
+            let socket = socket(AddressFamily::Inet, SockType::Stream, SockFlag::empty(), None).unwrap();
+            rustix::io::fcntl_setfd(&socket, rustix::io::FdFlags::CLOEXEC).unwrap();
             bind(socket.as_raw_fd(), &SockaddrIn::new(127, 0, 0, 1, 0)).unwrap();
             listen(&socket, Backlog::new(0).unwrap()).unwrap();
             let bound: SockaddrIn = getsockname(socket.as_raw_fd()).unwrap();

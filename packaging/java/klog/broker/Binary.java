@@ -29,7 +29,7 @@ final class Binary {
 
     private static Path extract() throws IOException {
         String platform = (System.getProperty("os.name") + "-" + System.getProperty("os.arch")).replace("Linux", "linux");
-        String resources = platform.replace("amd64", "x86_64") + "/";
+        String resources = platform.replace("amd64", "x86_64").replace("Mac OS X-aarch64", "darwin-arm64") + "/";
         try (InputStream digest = Binary.class.getResourceAsStream(resources + "sha256");
                 InputStream content = Binary.class.getResourceAsStream(resources + "klog")) {
             if (digest == null) throw new KlogException("the klog-broker jar has no binary for " + platform, null);

@@ -18,6 +18,7 @@ fn appender_upto(dir: &tempfile::TempDir, bytes_max: u64) -> Appender {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn mapped_and_direct_writes_interleave_correctly() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender(&dir);
@@ -41,6 +42,7 @@ fn mapped_and_direct_writes_interleave_correctly() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn scarce_mappings_prevent_only_a_first_window() {
     static NONE_LEFT: ResourceBudget = ResourceBudget::new(|| 0);
     let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
@@ -67,6 +69,7 @@ fn busy(appender: &mut Appender) -> PrefaultJob {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn prefault_job_does_nothing_after_the_tail_is_cut() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender(&dir);
@@ -83,6 +86,7 @@ fn prefault_job_does_nothing_after_the_tail_is_cut() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn late_prefault_job_overwrites_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
     for large in [false, true] {
@@ -97,6 +101,7 @@ fn late_prefault_job_overwrites_nothing() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn concurrent_prefault_jobs_overwrite_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender(&dir);
@@ -120,6 +125,7 @@ fn concurrent_prefault_jobs_overwrite_nothing() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn dropping_the_appender_cancels_its_job() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender(&dir);
@@ -193,6 +199,7 @@ fn copy_on_write_file_has_no_window() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn fully_allocated_file_frees_its_unused_space() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender_upto(&dir, 40_000_000);
