@@ -92,6 +92,7 @@ fn rebalance_does_not_wait_for_the_rest_of_a_fetch() {
 
 /// As under `timeout`.
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn signal_stops_a_blocked_consumer_at_a_record_boundary() {
     let node = node_with(200_000);
     let mut consumer = ConsumeProcess::start(&node, &["t"]);

@@ -338,6 +338,7 @@ fn node_with_a_full_disk_yields_leadership_until_space_is_freed() {
 
 /// Most clients first reconnect to the same broker. A stopped process that still listened would make them hang.
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn paused_node_refuses_connections_until_resumed() {
     let cluster = ThreeNodeCluster::start(&["broker.session.timeout.ms=1000"]);
     let mut client = cluster.raw(2);

@@ -251,6 +251,7 @@ fn disk_without_free_inodes_is_full() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn freeing_space_needs_no_free_space() {
     let dir = tempfile::tempdir().unwrap();
     let Some((node, mut raw)) = node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"]) else { return };

@@ -107,7 +107,7 @@ mod serve;
 mod share_groups;
 mod stale_replicas;
 mod support;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod syscall_faults;
 mod terminal;
 mod throttle;

@@ -366,7 +366,7 @@ fn oversized_rack_is_truncated_for_old_versions() {
 
 /// Each malloc arena keeps freed memory and reserves 64 MiB of address space, so the virtual size counts them.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn many_threads_share_few_malloc_arenas() {
     let data = tempfile::tempdir().unwrap();
     let node = Node::open_with_env(data.path(), &[], ("TOKIO_WORKER_THREADS", "16"));
