@@ -188,6 +188,7 @@ fn rolling_restart_only_pauses_clients() {
 
 /// The node closes its connections, so that clients do not have to wait for their request timeout.
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn clients_of_a_paused_leader_fail_over() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 3 --port auto").assert_success();

@@ -227,6 +227,7 @@ impl Machines {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn partitioned_leader_is_replaced_and_discards_unreplicated_records() {
     let Some(machines) = Machines::start(&SHORT_TIMEOUTS) else { return };
     let (isolated, [one, other]) = (machines.leader, machines.others);

@@ -229,6 +229,7 @@ async fn isolated_node_closes_all_listeners_until_healed() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn pause_closes_the_connections_of_all_listeners() {
     let (sandbox, port) = (Sandbox::new(), Port::free());
     let (at, file) = (port.address().to_string(), sandbox.path("cluster.yaml"));

@@ -10,7 +10,7 @@ use super::home::{Home, names};
 use super::state::DesiredState;
 use crate::cluster::definition::options::MECHANISMS;
 use crate::cluster::system::process::Process;
-use crate::cluster::system::{ports, spawn};
+use crate::cluster::system::spawn;
 use crate::cluster::{ClusterState, NodeState};
 use crate::types::files::META;
 use crate::types::{BrokerId, CollectMap as _, OrderBy as _};
@@ -31,7 +31,7 @@ pub fn from_running(home: &Home) -> Option<ClusterState> {
     state.last_id = peers.keys().next_back().copied().unwrap_or(0);
     state.options = home.options().unwrap_or_default();
     for node in &mut state.nodes {
-        node.exposed_port = state.options.expose.as_ref().and_then(|_| ports::port_of(node.process.as_ref()?, spawn::EXPOSED_LISTENER_FD));
+        node.exposed_port = state.options.expose.as_ref().and_then(|_| spawn::port_of(node.process.as_ref()?, spawn::EXPOSED_LISTENER_FD));
         let derived = state.options.broker_configs(node);
         node.settings.retain(|key, _| !derived.contains_key(key) && (state.options.sasl.is_none() || key != MECHANISMS));
     }
@@ -65,9 +65,9 @@ fn node(home: &Home, pid: i32, args: &[String]) -> Option<NodeState> {
     let mut node = NodeState::new(id, PathBuf::from(flag_value(args, "--data")?), log_path(home, id));
     let process = Process::of(pid)?;
     node.wanted = DesiredState::Running;
-    node.port = ports::port_of(&process, spawn::CLIENT_LISTENER_FD)?;
+    node.port = spawn::port_of(&process, spawn::CLIENT_LISTENER_FD)?;
     node.port_fixed = true;
-    node.internal_port = ports::port_of(&process, spawn::INTERNAL_LISTENER_FD)?;
+    node.internal_port = spawn::port_of(&process, spawn::INTERNAL_LISTENER_FD)?;
     node.process = Some(process);
     node.voter = peers_in(args).any(|(voter, _)| voter == id.get());
     node.settings = settings_in(args);

@@ -35,6 +35,8 @@ pub const SENSITIVE_CONFIGS: &str = "KLOG_CLUSTER_SENSITIVE_CONFIGS";
 pub const SERVICE_OF: &str = "KLOG_CLUSTER_SERVICE_OF";
 /// The variable that identifies the owner of a temporary cluster. Nodes and services exit when that process does.
 pub const OWNER: &str = "KLOG_CLUSTER_OWNER";
+/// The variable that lists the ports of a node's listeners, in the order of their descriptors.
+const PORTS: &str = "KLOG_CLUSTER_NODE_PORTS";
 /// The descriptor of a node's client listener.
 pub const CLIENT_LISTENER_FD: i32 = 3;
 /// The descriptor of a node's inter-broker listener.
@@ -61,6 +63,7 @@ pub fn spawn(params: &SpawnParams<'_>, state: &ClusterState, node: &NodeState, s
     // Secrets go in the environment, because any user can read a command line.
     let mut environment = with_markers(std::env::vars_os().collect_map(), NODE_OF, params.home, state);
     environment.insert(SECRET.into(), params.secret.into());
+    environment.insert(PORTS.into(), Vec::from_iter(sockets.iter().map(|socket| socket.port.to_string())).join(",").into());
     let mut sensitive = state.options.broker_configs(node);
     sensitive.retain(|name, _| is_sensitive(name));
     environment.insert(SENSITIVE_CONFIGS.into(), serde_json::json!(sensitive).to_string().into());
@@ -208,11 +211,23 @@ pub fn running_nodes_of(home: &Path) -> Vec<(i32, Vec<String>)> {
     nodes.filter(|(_, args)| args.get(1).is_some_and(|subcommand| subcommand == "serve")).collect()
 }
 
+/// Returns the port of a running node's listener. Without process handles, an isolated node's port shows only in its environment.
+pub fn port_of(node: &Process, descriptor: i32) -> Option<u16> {
+    super::ports::port_of(node, descriptor).or_else(|| {
+        let ports = variable_of(node.pid, PORTS)?;
+        ports.split(',').nth(usize::try_from(descriptor - CLIENT_LISTENER_FD).ok()?)?.parse().ok()
+    })
+}
+
 /// Reads the cluster secret from the environment of a running node.
 pub fn secret_of_nodes(home: &Path) -> Option<String> {
     let (node, _) = running_nodes_of(home).into_iter().next()?;
-    let prefix = format!("{SECRET}=");
-    process::variables(node).find_map(|pair| String::from_utf8(pair.strip_prefix(prefix.as_bytes())?.to_vec()).ok())
+    variable_of(node, SECRET)
+}
+
+fn variable_of(pid: i32, name: &str) -> Option<String> {
+    let prefix = format!("{name}=");
+    process::variables(pid).find_map(|pair| String::from_utf8(pair.strip_prefix(prefix.as_bytes())?.to_vec()).ok())
 }
 
 #[cfg(test)]

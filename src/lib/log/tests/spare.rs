@@ -50,6 +50,7 @@ fn reopen(dir: &TempDir, log: Log, opened: RecoveryParams) -> Log {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn small_append_preallocates_the_rest_of_a_fast_segment() {
     let (_folder, mut log) = fast();
     assert!(tail(&log) < 128 << 10, "large appends allocate only their padding");
@@ -69,6 +70,7 @@ fn recovered_bytes_do_not_count_towards_the_fill_rate() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn next_segment_is_preallocated_and_has_no_tail_when_full() {
     let (dir, mut log) = fast();
     assert!(log.spare_job(A_MINUTE_LATER).is_none());
@@ -135,6 +137,7 @@ fn spare_of_an_earlier_run_is_removed_and_never_a_segment() {
 
 /// Freeing space blocks the partition.
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn idle_log_frees_a_long_tail_in_steps() {
     let (_folder, mut log) = fast();
     log.spare_job(NOW).expect("a spare is due").run();

@@ -115,7 +115,11 @@ async fn try_run(home: &Home, action: NodeAction, id: BrokerId) -> Result<(), Fa
     let result = match action {
         NodeAction::Kill => cluster.kill(id),
         NodeAction::Pause => match cluster.pause(id) {
-            Ok(()) => cluster.let_clients_go(id).await.map(drop),
+            Ok(()) => match cluster.let_clients_go(id).await {
+                // Only Linux can disconnect the clients. The node is paused anyway.
+                Err(klog::cluster::ClusterError::Io { source, .. }) if source.kind() == std::io::ErrorKind::Unsupported => Ok(()),
+                result => result.map(drop),
+            },
             Err(error) => Err(error),
         },
         NodeAction::Resume => cluster.resume(id).await,
