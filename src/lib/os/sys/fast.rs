@@ -252,7 +252,8 @@ pub fn borrow_descriptor(handle: &OwnedFd, descriptor: RawFd) -> io::Result<Owne
     Ok(pidfd_getfd(handle, descriptor, PidfdGetfdFlags::empty())?)
 }
 
-/// Lets this user's other processes use [`borrow_descriptor`] on this one. Under the Yama security module, only its ancestors can by default.
+/// Lets this user's other processes use [`borrow_descriptor`] on this one. Under the Yama security module, only its ancestors can
+/// by default.
 pub fn lend_descriptors() {
     // A kernel without Yama rejects the call and does not need it.
     let _ = set_ptracer(PTracer::Any);

@@ -1,4 +1,4 @@
-//! Linux's answers to questions that POSIX cannot ask, mostly from `/proc` and `/sys`.
+//! Facts about a Linux system that POSIX does not provide, mostly from `/proc` and `/sys`.
 #![allow(unsafe_code)]
 
 use std::fs::{self, File};
@@ -309,7 +309,9 @@ pub fn unread_pipe_bytes(pipe: &File) -> Option<u64> {
 
 /// Returns how many bytes are in a socket's send queue (`SIOCOUTQ`).
 ///
-/// On macOS this always fails. For a local socket this is 0 once the peer has read everything. Until then it includes overhead, and so exceeds the bytes written.
+/// It always fails on macOS.
+///
+/// For a local socket this is 0 once the peer has read everything. Until then it includes overhead, and so exceeds the bytes written.
 pub fn unsent_bytes(socket: &impl AsFd) -> io::Result<u64> {
     let mut held: c_int = 0;
     // SAFETY: the ioctl writes one `int` to `held`, which outlives the call. The descriptor is borrowed, hence open.

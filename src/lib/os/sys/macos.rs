@@ -77,7 +77,7 @@ pub fn descriptors_count() -> Option<usize> {
     Some(descriptors_of(Pid::this().as_raw()).len())
 }
 
-/// [`SPAWN_DETACHED`] closes them all. An explicit close would fail the spawn if its descriptor has been closed meanwhile.
+/// [`SPAWN_DETACHED`] closes them all. An explicit close would fail the spawn if its descriptor is already closed.
 pub fn inheritable_descriptors() -> io::Result<Vec<RawFd>> {
     Ok(Vec::new())
 }
@@ -104,8 +104,8 @@ pub fn memory_use(pid: Option<i32>) -> io::Result<MemoryUse> {
     Ok(MemoryUse { resident_bytes: Some(usage.ri_resident_size), private_bytes: Some(usage.ri_phys_footprint) })
 }
 
-/// macOS reports Ctrl-C as if the terminal emulator had called `kill`. So this asks whether we are in the foreground, and whether the sender
-/// is alive and in another session.
+/// macOS reports Ctrl-C as if the terminal emulator had called `kill`. So this checks that we are in the foreground, and that the
+/// sender is alive and in another session.
 pub fn is_from_terminal(signal: &siginfo_t) -> bool {
     let is_foreground = File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp()));
     is_foreground && (signal.si_pid == 0 || getsid(Some(Pid::from_raw(signal.si_pid))).is_ok_and(|session| getsid(None) != Ok(session)))

@@ -75,7 +75,7 @@ pub fn raise_descriptor_limit() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum.into_iter().chain(descriptor_ceiling()).min(), maximum });
 }
 
-/// Lowers a soft and a hard limit of this process for good.
+/// Lowers the soft and the hard limit of a resource, which cannot be undone.
 pub fn lower_limit(resource: Resource, limit: u64) -> io::Result<()> {
     let limit = Some(limit.min(getrlimit(resource).maximum.unwrap_or(limit)));
     Ok(setrlimit(resource, Rlimit { current: limit, maximum: limit })?)

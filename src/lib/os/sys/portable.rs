@@ -91,7 +91,7 @@ fn sync_entries(dir: &Path, metadata_of: fn(&Path) -> io::Result<fs::Metadata>) 
         synced.or_else(|error| if metadata.is_dir() && is_unsupported(&error) { Ok(()) } else { Err(error) })
     };
     fs::read_dir(dir)?.try_for_each(|entry| match sync(&entry?.path()) {
-        // The entry was deleted meanwhile, or belongs to another user, as `lost+found` does.
+        // The entry was deleted concurrently, or belongs to another user, as `lost+found` does.
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied) => Ok(()),
         synced => synced,
     })
