@@ -129,9 +129,18 @@ mod tests {
         assert_eq!(port_of(&Process::of(me).unwrap(), bound.fd.as_raw_fd()), Some(bound.port));
         let Err(PortError::Taken { holder }) = take(HOST, bound.port) else { panic!("taken twice") };
         assert!(holder.unwrap().starts_with(&format!("process {me} (")));
-        let port = bound.port;
-        drop(bound);
-        assert_eq!(take(HOST, port).unwrap().port, port);
+    }
+
+    #[test]
+    fn a_free_port_can_be_taken_by_number() {
+        // A released listener would not do: another test may pick its port, or fork and keep it open until the exec.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind((HOST, 0).into()).unwrap();
+        let port = socket.local_addr().unwrap().port();
+        drop(socket);
+        let bound = take(HOST, port).unwrap();
+        assert_eq!((bound.port, TcpListener::from(bound.fd).local_addr().unwrap().port()), (port, port));
     }
 
     #[test]

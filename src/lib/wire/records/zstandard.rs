@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_frame_without_a_size_is_checked_like_a_stream() {
-        for content in [text(50_000), vec![7; 150_000]] {
+        for content in [text(140_000), vec![7; 150_000]] {
             let mut frame = zstd::encode_all(&content[..], 3).expect("compresses");
             assert!(window_of_single_frame(&frame).is_some());
             assert_eq!(decompress(&frame, content.len() - 1), Err(RecordError::TooLarge { bytes_max: content.len() - 1 }));
