@@ -350,8 +350,8 @@ fn slow_topic_creation_does_not_block_other_topics() {
     check_does_not_block(&cluster, &mut cluster.sandbox.command(&["topic", "create", "wide", "-r", "3", "-p", &count.to_string()]));
 }
 
-/// The first append creates each partition's leader epoch file. Three tasks share the node's one thread, so a response takes over half a
-/// second. If one task wrote its 50 files without yielding, both timeouts would expire.
+/// The first append creates each partition's leader epoch file. If a leader wrote its 50 files without yielding its one thread,
+/// or if followers wrote theirs on that thread, the timeouts would expire.
 #[test]
 fn first_appends_to_many_partitions_do_not_block_other_topics() {
     check_first_appends_with_slow_nodes(&[1, 2, 3]);

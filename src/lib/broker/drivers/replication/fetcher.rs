@@ -15,7 +15,7 @@ use crate::broker::storage::replication::FetcherInbox;
 use crate::client::peer::PeerConnectionClass;
 use crate::log::{AppendError, Log};
 use crate::partition::LeaderCompaction;
-use crate::types::{BrokerId, Clock as _, CollectMap as _, LeaderEpoch, Offset, Tick};
+use crate::types::{BrokerId, Clock as _, CollectMap as _, LeaderEpoch, Offset, Tick, WallMs};
 use crate::wire::api::k01_fetch::{FetchResponse, ResponsePartition};
 use crate::wire::api::k02_list_offsets as k02;
 use crate::wire::codec::Records;
@@ -395,7 +395,8 @@ fn keys(response: &FetchResponse) -> Vec<Key> {
     response.responses.iter().flat_map(of_topic).collect()
 }
 
-/// Applies one partition's response. Records are appended inline, as a producer's are. A truncation runs on a blocking thread.
+/// Applies one partition's response. Records are appended inline, as a producer's are. A truncation and the start of a leader
+/// epoch write other files too, so they run on a blocking thread.
 async fn apply_response(
     replicator: &Arc<Replicator>,
     partition: Arc<Partition>,
@@ -403,7 +404,7 @@ async fn apply_response(
     result: ResponsePartition,
 ) -> Result<FetcherAction, CopyError> {
     let (tick, wall) = (replicator.clock.tick(), replicator.clock.wall());
-    let diverging = result.diverging_epoch;
+    let diverging = &result.diverging_epoch;
     if result.error_code == ErrorCode::None.code()
         && let Some(end) = Offset::new(diverging.end_offset)
     {
@@ -412,6 +413,21 @@ async fn apply_response(
         let truncate = move |_: &Partitions| partition.copied(&requested.position, outcome, tick, wall);
         return replicator.partitions.spawn_blocking("a log truncation", truncate).await.unwrap_or(Ok(FetcherAction::Rest));
     }
+    if result.records.bytes().is_some_and(|records| starts_epoch(&requested, records)) {
+        let append = move |_: &Partitions| apply_records(&partition, &requested, &result, tick, wall);
+        return replicator.partitions.spawn_blocking("the start of a leader epoch", append).await.unwrap_or(Ok(FetcherAction::Rest));
+    }
+    apply_records(&partition, &requested, &result, tick, wall)
+}
+
+/// Applies a response that needs no truncation.
+fn apply_records(
+    partition: &Arc<Partition>,
+    requested: &PartitionFetch,
+    result: &ResponsePartition,
+    tick: Tick,
+    wall: WallMs,
+) -> Result<FetcherAction, CopyError> {
     let none = bytes::Bytes::new();
     let outcome = match ErrorCode::from(result.error_code) {
         ErrorCode::None => match (Offset::new(result.high_watermark), Offset::new(result.log_start_offset), &result.records) {
