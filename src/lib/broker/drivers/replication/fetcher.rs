@@ -233,7 +233,9 @@ impl Fetcher {
                 response = &mut delayed => break response,
                 () = self.wait(until) => {
                     fresh.extend(self.refresh());
-                    fresh.retain(|key| self.fetchable.contains_key(key));
+                    // An ISR change leaves the fetch as it is. A separate one would only wait behind this node's requests to the
+                    // controller, if that is the leader, and stall the other partitions.
+                    fresh.retain(|key| self.fetchable.get(key).is_some_and(|fetch| self.session.sent(key) != Some(fetch)));
                     if !fresh.is_empty() {
                         // Do not repeat after a timeout. The late response still uses bandwidth, and more of them would slow the delayed
                         // fetch.
