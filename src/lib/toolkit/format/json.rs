@@ -75,6 +75,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Moves past a value that is nested in `depth` arrays and objects.
+    #[inline(always)]
     pub fn skip_value(&mut self, depth: usize) -> Result<(), SyntaxError> {
         match self.next_token()? {
             b'"' => self.skip_string(),
@@ -89,6 +90,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    #[inline(never)]
     fn skip_container(&mut self, close: u8, depth: usize) -> Result<(), SyntaxError> {
         self.at += 1;
         let mut is_first = true;
@@ -108,19 +110,24 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
+    #[inline(always)] // most strings are short and have no escapes
     fn skip_string(&mut self) -> Result<(), SyntaxError> {
         self.require("a name in double quotes", |byte| byte == b'"')?;
-        loop {
-            self.at += unescaped_len(&self.input[self.at..]);
-            if !self.accept(|byte| byte == b'\\') {
-                return self.require("a closing quote", |byte| byte == b'"');
-            }
+        self.at += unescaped_len(&self.input[self.at..]);
+        if self.accept(|byte| byte == b'"') { Ok(()) } else { self.skip_escaped_string() }
+    }
+
+    /// Moves past the rest of a string, from its first escape sequence.
+    fn skip_escaped_string(&mut self) -> Result<(), SyntaxError> {
+        while self.accept(|byte| byte == b'\\') {
             if self.accept(|byte| byte == b'u') {
                 (0..4).try_for_each(|_| self.require("a hex digit", |byte| byte.is_ascii_hexdigit()))?;
             } else {
                 self.require("an escape sequence", |byte| b"\"\\/bfnrt".contains(&byte))?;
             }
+            self.at += unescaped_len(&self.input[self.at..]);
         }
+        self.require("a closing quote", |byte| byte == b'"')
     }
 
     fn skip_number(&mut self) -> Result<(), SyntaxError> {
@@ -155,7 +162,7 @@ pub(super) fn is_whitespace(byte: u8) -> bool {
 }
 
 /// Returns the number of bytes before the first quote, backslash or control character.
-#[inline]
+#[inline(always)]
 pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
     len_before(bytes, |word| bytes_below(word, b' ') | bytes_below(word ^ splat(b'"'), 1) | bytes_below(word ^ splat(b'\\'), 1))
 }

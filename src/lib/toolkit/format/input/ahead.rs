@@ -33,15 +33,13 @@ pub struct ParsedAhead {
     bytes: Vec<u8>,
 }
 
-/// A parsed record. Its parts are ranges of [`ParsedAhead::bytes`].
+/// A parsed record, which names no topic or partition. Its parts are ranges of [`ParsedAhead::bytes`].
 struct StoredRecord {
     /// The text in the input.
     input: Range<usize>,
     lines_count: u64,
     state_before: DocumentSplitter,
     state_after: DocumentSplitter,
-    topic: Option<Range<usize>>,
-    partition: Option<i32>,
     timestamp: Option<i64>,
     key: Option<Range<usize>>,
     value: Option<Range<usize>>,
@@ -49,9 +47,9 @@ struct StoredRecord {
 }
 
 impl Framing {
-    /// Returns whether parsing costs enough to use a [`Lookahead`].
+    /// Returns whether parsing costs enough to use a [`Lookahead`]. The envelopes of `-J` have a fast path that does not.
     pub fn can_parse_ahead(&self) -> bool {
-        matches!(self, Framing::JsonLines | Framing::Json(_) | Framing::Csv(_) | Framing::Tsv(_))
+        matches!(self, Framing::Json(_) | Framing::Csv(_) | Framing::Tsv(_))
     }
 }
 
@@ -59,6 +57,7 @@ impl<'f> RecordParser<'f> {
     /// Returns `None` if the layout is not known yet, or if a record can depend on earlier ones.
     pub fn lookahead(&self) -> Option<Lookahead<'f>> {
         let state = match self.documents {
+            _ if !self.framing.can_parse_ahead() => return None,
             DocumentSplitter::Start if self.table.as_ref()?.converts_cells() => return None,
             DocumentSplitter::AfterElement => DocumentSplitter::BeforeElement,
             state @ (DocumentSplitter::Start | DocumentSplitter::Sequence | DocumentSplitter::BeforeElement) => state,
@@ -157,8 +156,6 @@ impl StoredRecord {
             lines_count: 0,
             state_before: state,
             state_after: state,
-            topic: record.topic.as_deref().map(str::as_bytes).map(&mut store),
-            partition: record.partition,
             timestamp: record.timestamp,
             key: record.key.as_deref().map(&mut store),
             value: record.value.as_deref().map(&mut store),
@@ -174,8 +171,8 @@ impl StoredRecord {
             headers.push((part(name), value.as_ref().map(part)));
         }
         InputRecord {
-            topic: self.topic.clone().map(|range| String::from_utf8_lossy(&bytes[range])),
-            partition: self.partition,
+            topic: None,
+            partition: None,
             timestamp: self.timestamp,
             key: self.key.as_ref().map(part),
             value: self.value.as_ref().map(part),
@@ -219,12 +216,11 @@ mod tests {
     fn records_that_look_like_several_parse_the_same_with_a_lookahead() {
         let fields = || FieldMapping { key: Some("a".to_owned()), timestamp: None, headers: vec![("h".to_owned(), "b".to_owned())] };
         let objects = [r#"{"a":1,"b":null}"#, r#"{"a":"x,{\"a\":2}"}"#, "{\"a\":[{\"a\":3},\n{\"a\":4}\n],\"b\":5}", "{}", "[6]"];
-        let envelopes = [r#"{"topic":"t","partition":1,"timestamp":1700000000,"value":"v"}"#, r#"{"key":"k","value":null}"#, "{x", ""];
         let rows = ["1,2", "\"3\n4,5\n\",6", "\"\n\"\"7\"\",8\n\",9", "a,b", "total,", "1,2,3", "\"x\"y,1", ""];
         let cases: [(Framing, &str, &str, &[&str]); 5] = [
             (Framing::Json(fields()), "[{\"a\":0}", ",", &objects),
             (Framing::Json(fields()), "{\"a\":0}", "\n", &objects),
-            (Framing::JsonLines, "{\"value\":\"\"}", "\n", &envelopes),
+            (Framing::Json(fields()), "{\"a\":0}", "\n", &[r#"{"a":1,"b":2}"#, r#"{"a":null}"#, "{x", ""]),
             (Framing::Csv(fields()), "sep=,\na,b\n1,2", "\n", &rows),
             (Framing::Csv(fields()), "sep=,\r\na,b\r\n1,2", "\r\n", &rows),
         ];

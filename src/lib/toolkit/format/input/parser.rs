@@ -24,7 +24,7 @@ const LIKELY_SECONDS: std::ops::Range<i64> = 1_000_000_000..10_000_000_000;
 /// The parsing state of one file or stream.
 #[derive(Clone)]
 pub struct RecordParser<'f> {
-    framing: &'f Framing,
+    pub(super) framing: &'f Framing,
     /// `None` until the first line is complete.
     line_ending: Option<LineEnding>,
     /// The line on which the unconsumed input starts. Counted only for JSON and CSV.
@@ -155,7 +155,10 @@ impl<'f> RecordParser<'f> {
 
     /// Without `fields`, each document is an envelope.
     fn step_json<'a>(&'a mut self, input: &'a [u8], at_end: bool, fields: Option<&'a FieldMapping>) -> Result<ParseStep<'a>, InputError> {
-        let step = self.documents.step(input, at_end, self.line).and_then(|frame| match (frame, fields) {
+        let frame = self.documents.step(input, at_end, self.line);
+        // A compact document has no line break, unless one ends it.
+        let skipped = if let Ok(Frame::Document { json, is_compact: true, .. }) = frame { json.len() } else { 0 };
+        let step = frame.and_then(|frame| match (frame, fields) {
             (Frame::More, _) => Ok(ParseStep::More),
             (Frame::BlankLine(len), None) => Ok(ParseStep::Skip(len)),
             (Frame::BlankLine(len) | Frame::Padding(len), _) => Ok(ParseStep::Padding(len)),
@@ -177,7 +180,7 @@ impl<'f> RecordParser<'f> {
                 Ok(ParseStep::Record(record, consumed))
             }
         });
-        self.line += LineEnding::Lf.count(&input[..consumed(&step)]);
+        self.line += LineEnding::Lf.count(&input[skipped..consumed(&step)]);
         step
     }
 
@@ -227,8 +230,12 @@ impl LineEnding {
     }
 
     fn count(self, text: &[u8]) -> u64 {
-        // For short text, searching is faster than the iterator's `count`.
-        if text.is_empty() { 0 } else { memchr_iter(self.last_byte(), text).fold(0, |count, _| count + 1) }
+        match text {
+            [] => 0,
+            [byte] => u64::from(*byte == self.last_byte()),
+            // For short text, searching is faster than the iterator's `count`.
+            _ => memchr_iter(self.last_byte(), text).fold(0, |count, _| count + 1),
+        }
     }
 }
 

@@ -20,7 +20,7 @@ const PREVIEW_ROWS: usize = 1000;
 pub(super) struct TableParser {
     header: Header,
     fields: FieldMapping,
-    /// The JSON text before each cell, such as `,"name":"`.
+    /// The JSON text before each cell, such as `","name":"`.
     prefixes: Vec<Vec<u8>>,
     /// The type of each column.
     types: Vec<CellType>,
@@ -32,7 +32,7 @@ pub(super) struct TableParser {
 impl TableParser {
     pub fn new(header: Header, fields: FieldMapping, types: Vec<CellType>, locale: &CellLocale) -> TableParser {
         let prefix = |(index, name): (usize, &String)| {
-            let mut prefix = vec![if index == 0 { b'{' } else { b',' }];
+            let mut prefix = if index == 0 { b"{".to_vec() } else { b"\",".to_vec() };
             write_string(&mut prefix, name);
             prefix.extend_from_slice(b":\"");
             prefix
@@ -109,19 +109,16 @@ impl TableParser {
         self.json.clear();
         for (index, (prefix, cell)) in self.prefixes.iter().zip(&self.row).enumerate() {
             let cell = if index > 0 && quoted.get(index) == Some(&false) { cell.strip_prefix(b" ").unwrap_or(cell) } else { cell };
+            self.json.extend_from_slice(prefix);
             if !needs_escapes && self.types[index] == CellType::Other {
-                self.json.extend_from_slice(prefix);
                 self.json.extend_from_slice(cell);
-                self.json.push(b'"');
                 continue;
             }
             let converted = self.converter.convert(self.types[index], cell);
             let converted = converted.map_err(|reason| invalid(format!("column {}: {reason}", self.header.names[index])))?;
-            self.json.extend_from_slice(prefix);
             write_escaped(&mut self.json, converted.as_ref().map_or(cell, String::as_bytes));
-            self.json.push(b'"');
         }
-        self.json.push(b'}');
+        self.json.extend_from_slice(b"\"}");
         Ok(ParseStep::Record(self.fields.record(&self.json, warnings).map_err(invalid)?, consumed))
     }
 }
