@@ -119,12 +119,17 @@ mod tests {
 
     #[test]
     fn a_frame_without_a_size_is_checked_like_a_stream() {
-        for content in [text(140_000), vec![7; 150_000]] {
+        let mut random = fastrand::Rng::with_seed(1);
+        // The second half of this refers back further than the smaller windows allow.
+        let repeated = (0..600_000).map(|_| random.u8(..)).collect::<Vec<_>>().repeat(2);
+        for content in [text(140_000), vec![7; 150_000], repeated] {
             let mut frame = zstd::encode_all(&content[..], 3).expect("compresses");
             assert!(window_of_single_frame(&frame).is_some());
             assert_eq!(decompress(&frame, content.len() - 1), Err(RecordError::TooLarge { bytes_max: content.len() - 1 }));
             for window_log in [10, 17, 21, 28, 31] {
                 frame[5] = (window_log - 10) << 3;
+                // A reused decoder may have a larger window than the frame declares.
+                DECODER.take();
                 assert!(decompress(&frame, content.len()).ok() == zstd::decode_all(&frame[..]).ok(), "2^{window_log}");
             }
         }
