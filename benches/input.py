@@ -22,6 +22,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from compare.wire_load import real_memory
+
 TIMEOUT_S = 300
 BLOCK_RECORDS = 1000
 MEMORY_MIB_MAX = 128
@@ -106,7 +108,7 @@ def broker(binary: str) -> Iterator[str]:
 
 def load(binary: str, label: str, command: list[str], source: Input) -> Result:
     """Measures one load into a new broker, and checks that every record arrived."""
-    with broker(binary) as address:
+    with broker(binary) as address, real_memory(2 * source.path.stat().st_size):
         subprocess.run([binary, "-b", address, "topic", "create", TOPIC, "-p", "6"], check=True, stdout=subprocess.DEVNULL)
         result = measure([*command, "-b", address, "-t", TOPIC], source)
         stored = json.loads(subprocess.check_output([binary, "-b", address, "topic", "list", TOPIC, "--json"]))["topics"][0]["records"]
