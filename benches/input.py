@@ -15,6 +15,7 @@ import shutil
 import signal
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -22,7 +23,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from compare.wire_load import real_memory
+sys.path.append(str(Path(__file__).parent / "compare"))
+from wire_load import real_memory
 
 TIMEOUT_S = 300
 BLOCK_RECORDS = 1000
