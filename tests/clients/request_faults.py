@@ -118,7 +118,11 @@ def open_clients_work_after_a_reset(worker):
     acknowledged = [value for kind, value in values if worker.run(f'{kind} {value}') == 'ok']
     expect(acknowledged[-2:], ['idempotent-4', 'plain-4'])
     expect(worker.stored(), acknowledged)
-    expect([worker.run('consume') for _ in acknowledged], [f'ok {value}' for value in acknowledged])
+    expected, results = [f'ok {value}' for value in acknowledged], []
+    while expected[-1] not in results and len(results) < 2 * len(expected):
+        results.append(worker.run('consume'))
+    # A member that reads before it has rejoined starts again at the first record.
+    expect(results, expected[:max(0, len(results) - len(expected))] + expected)
 
 
 def check(test, worker):

@@ -14,6 +14,8 @@ def produce(producer, value):
     producer.produce(topic, value, partition=0, on_delivery=lambda error, _: errors.append(error))
     producer.flush()
     if errors[0] is not None:
+        # After an authorization error, librdkafka rejects the topic's records until it has new metadata.
+        producer.list_topics(topic)
         raise KafkaException(errors[0])
 
 

@@ -4,12 +4,14 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -26,13 +28,21 @@ func connect(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
+// isResetNotice reports whether err only says that the log was emptied or the member removed. The client continues after both.
+// Which of them a poll returns depends on whether a fetch or a heartbeat is the first request after the reset.
+func isResetNotice(err error) bool {
+	var loss *kgo.ErrDataLoss
+	var session *kgo.ErrGroupSession
+	return errors.As(err, &loss) && loss.ResetTo == 0 || errors.As(err, &session) && errors.Is(err, kerr.UnknownMemberID)
+}
+
 func next(ctx context.Context, consumer *kgo.Client) (string, error) {
 	for {
 		fetches := consumer.PollRecords(ctx, 1)
 		if records := fetches.Records(); len(records) > 0 {
 			return string(records[0].Value), nil
 		}
-		if err := fetches.Err(); err != nil {
+		if err := fetches.Err(); err != nil && !isResetNotice(err) {
 			return "", err
 		}
 	}
