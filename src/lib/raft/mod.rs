@@ -222,6 +222,6 @@ pub struct Status {
 pub struct Progress {
     /// The member's log matches the leader's up to this index.
     pub matched: u64,
-    /// Whether it has responded within the last election timeout.
+    /// Whether it has responded within the last election timeout, and is not known to have exited since.
     pub active: bool,
 }

@@ -50,6 +50,9 @@ pub struct Quorum<D> {
     dead_leader: Option<DeadLeader>,
     /// The ticks since a snapshot was sent, for each member that has not responded to it.
     snapshot_ticks: BTreeMap<u64, u32>,
+    /// The members that responded to this leader within the last election timeout, and the tick of each one's last response. The crate's
+    /// `recent_active` flags cannot tell: every quorum check clears all of them until the next heartbeat.
+    responded_at: BTreeMap<u64, u64>,
     /// The membership from each index on, back to the last snapshot.
     members: BTreeMap<u64, ConfState>,
     /// The index of the last emitted entry.
@@ -140,6 +143,7 @@ impl<D: Disk> Quorum<D> {
             fast_election: None,
             dead_leader: None,
             snapshot_ticks: BTreeMap::new(),
+            responded_at: BTreeMap::new(),
             members,
             emitted_index: applied,
             role: (None, 0, false),
@@ -170,6 +174,7 @@ impl<D: Disk> Quorum<D> {
         self.back_off();
         let count_down = |dead: DeadLeader| DeadLeader { ticks_left: dead.ticks_left - 1, ..dead };
         self.dead_leader = self.dead_leader.filter(|dead| dead.ticks_left > 0).map(count_down);
+        self.responded_at.retain(|_, at| self.ticks - *at <= u64::from(self.config.election_ticks));
         self.tick_snapshots();
         self.tick_fast_election();
         self.tick_startup();
@@ -276,6 +281,9 @@ impl<D: Disk> Quorum<D> {
         // The crate returns an error for a response from a member that was just removed.
         if self.node.step(message.into_inner()).is_ok() {
             self.set_timeout(false);
+            if matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse) && term == self.node.raft.term {
+                self.responded_at.insert(from, self.ticks);
+            }
         }
         self.mark_votes(queued_count);
         self.count_newcomer_votes();
@@ -400,6 +408,7 @@ impl<D: Disk> Quorum<D> {
         if self.node.raft.leader_id == raft_id_of(node) {
             self.leader_gone();
         } else {
+            self.responded_at.remove(&raft_id_of(node));
             self.node.report_unreachable(raft_id_of(node));
         }
     }
@@ -509,7 +518,7 @@ impl<D: Disk> Quorum<D> {
     pub fn status(&self) -> Status {
         let raft = &self.node.raft;
         let progress = |(id, progress): (&u64, &raft::Progress)| {
-            let active = progress.recent_active || *id == raft.id;
+            let active = self.responded_at.contains_key(id) || *id == raft.id;
             Some((node_of(*id)?, Progress { matched: progress.matched, active }))
         };
         let leads = raft.state == StateRole::Leader;

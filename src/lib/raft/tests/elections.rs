@@ -203,6 +203,38 @@ fn leadership_is_transferred() {
     assert!(cluster.quorum(leader).transfer_to(successor).is_err());
 }
 
+/// The `raft` crate clears its own activity flags at each quorum check, which need not coincide with a heartbeat.
+#[test]
+fn responsive_followers_are_active_at_every_tick() {
+    let (mut cluster, leader) = cluster_with_leader(3);
+    cluster.step();
+    for tick in 0..ELECTION_TICKS * 5 {
+        cluster.quorum(leader).tick();
+        let progress = cluster.quorum(leader).status().progress;
+        assert_eq!(progress.values().filter(|progress| progress.active).count(), 3, "tick {tick}");
+        assert!(cluster.quorum(leader).best_heir().is_some(), "tick {tick}");
+        // One round trip.
+        for _ in 0..2 {
+            (1..=3).for_each(|node| cluster.drain(node));
+            cluster.deliver();
+        }
+    }
+}
+
+#[test]
+fn silent_or_dead_follower_is_not_a_successor() {
+    let (mut cluster, leader) = cluster_with_leader(3);
+    cluster.step();
+    let silent = cluster.quorum(leader).best_heir().expect("two followers");
+    cluster.crash(silent.get());
+    (0..=ELECTION_TICKS).for_each(|_| cluster.step());
+    let other = cluster.quorum(leader).best_heir().expect("one follower");
+    assert_ne!(other, silent);
+    cluster.crash(other.get());
+    cluster.quorum(leader).peer_gone(other);
+    assert_eq!(cluster.quorum(leader).best_heir(), None);
+}
+
 #[test]
 fn repeated_transfers_reach_every_voter() {
     let (mut cluster, mut leader) = cluster_with_leader(3);

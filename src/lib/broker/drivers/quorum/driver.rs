@@ -202,18 +202,17 @@ impl Driver {
 
     /// Transfers leadership if the applier has stalled. The controller cannot respond then, but Raft heartbeats would prevent an election.
     fn watch_applier(&mut self, state: &mut LoopState) {
-        let ticks_at = |step| state.step.filter(|(before, _)| *before == step).map_or(0, |(_, ticks)| ticks + 1);
+        let ticks_at = |step| state.step.filter(|(before, _)| *before == step).map_or(0, |(_, ticks)| ticks.saturating_add(1));
         state.step = self.watchdog.current().map(|step| (step, ticks_at(step)));
-        if state.step.take_if(|(_, ticks)| TICK * *ticks >= self.stall_timeout).is_some() {
-            self.transfer_leadership();
+        // Until a transfer starts, try at every tick. Then count again, so that stalled nodes do not pass leadership around at once.
+        if state.step.is_some_and(|(_, ticks)| TICK * ticks >= self.stall_timeout) && self.transfer_leadership() {
+            state.step = None;
         }
     }
 
-    /// Starts a leadership transfer. Does nothing if this node is not the leader or has no successor.
-    fn transfer_leadership(&mut self) {
-        if let Some(successor) = self.quorum.best_heir() {
-            let _ = self.quorum.transfer_to(successor);
-        }
+    /// Starts a leadership transfer. Returns `false` if this node is not the leader or has no successor.
+    fn transfer_leadership(&mut self) -> bool {
+        self.quorum.best_heir().is_some_and(|successor| self.quorum.transfer_to(successor).is_ok())
     }
 
     fn wait(&self, state: &LoopState) -> Result<DriverCommand, RecvTimeoutError> {
@@ -251,7 +250,7 @@ impl Driver {
             }
             DriverCommand::Change(change, reply) => drop(reply.send(self.quorum.change_members(change))),
             DriverCommand::Demote(node, reply) => drop(reply.send(self.quorum.demote(node))),
-            DriverCommand::TransferLeadership => self.transfer_leadership(),
+            DriverCommand::TransferLeadership => _ = self.transfer_leadership(),
             DriverCommand::Status(reply) => drop(reply.send(self.quorum.status())),
             DriverCommand::Stop => (),
         }

@@ -123,7 +123,7 @@ impl ControllerClient {
     async fn resign(&self) -> ControlError {
         let (role, deadline) = (self.quorum.roles.role(), Instant::now() + COMMIT_TIMEOUT);
         while Instant::now() < deadline {
-            // Raft forgets which voters are active after each election timeout, and has no successor until their next response.
+            // A transfer fails if the successor does not catch up within an election timeout.
             let _ = self.quorum.driver.try_send(DriverCommand::TransferLeadership);
             if !role.i_lead || timeout(TRANSFER_BACKOFF, self.quorum.roles.changed_from(role)).await.is_ok() {
                 return ControlError::NotController;
