@@ -45,7 +45,8 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
-      - uses: ./.github/actions/macos-tools
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - name: Run the demo
         run: cargo run --locked -- cluster run -- sh examples/pipeline.sh
       # The tests use GNU timeout. Without CI, those that need a Linux namespace are skipped.

@@ -42,7 +42,8 @@ jobs:
     continue-on-error: true
     steps:
       - uses: actions/checkout@v5
-      - uses: ./.github/actions/macos-tools
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - name: Build
         run: cargo build --profile lto --locked --bin klog && cp target/lto/klog klog
       - name: Run a pipeline through a leader failure
