@@ -49,10 +49,9 @@ jobs:
         run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - name: Run the demo
         run: cargo run --locked -- cluster run -- sh examples/pipeline.sh
-      # The tests use GNU timeout. Without CI, those that need a Linux namespace are skipped.
+      # Without CI, those that need a Linux namespace are skipped.
       - name: Run the tests
         if: ${{ !cancelled() }}
         run: |
-          brew install coreutils
           ulimit -n 10240
           CI='' cargo test --locked --no-fail-fast

@@ -57,6 +57,7 @@ fn has(program: &str) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn man_pages_render_without_warnings() {
     if !has("man") || !has("groff") {
         return;

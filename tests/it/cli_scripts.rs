@@ -7,22 +7,29 @@
 //! = 1                                     the exit code, unless it is 0
 //! ```
 //! `UPDATE_EXPECT=1` writes the actual output to the files, keeping lines that match through `…`.
+//!
+//! Commands must work with the tools of both Linux and macOS. [`PRELUDE`] has functions for that.
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use crate::support::Node;
+use crate::support::{Node, TEST_TIMEOUT};
+use crate::system::output_within;
+
+/// `squeeze` removes the padding of `wc`, `uniq -c` and `od`, which differs between systems. `unwritable COMMAND…` gives a command a stdout
+/// on which every write fails.
+const PRELUDE: &str = r#"squeeze() { awk 'NF { $1 = $1; print }'; }; unwritable() (trap '' XFSZ; ulimit -f 0; "$@" > unwritable.out)"#;
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/cli");
 
 /// Runs one command and returns its output in transcript form.
 fn run(line: &str, node: &Node, dir: &Path, variables: &[(&str, &str)]) -> Vec<String> {
     let program = Path::new(env!("CARGO_BIN_EXE_klog")).parent().unwrap();
     let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());
-    // A command that hangs exits with 124.
-    let mut command = Command::new("timeout");
-    command.args(["120", "sh", "-c", line]).current_dir(dir).stdin(Stdio::null());
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("{PRELUDE}; {line}")]).current_dir(dir).env("LC_ALL", "C");
     command.env("PATH", path).env("KLOG_BROKERS", node.address()).env("XDG_CONFIG_HOME", dir).env("XDG_DATA_HOME", dir);
-    let output = command.envs(variables.iter().copied()).output().unwrap();
+    let output = output_within(command.envs(variables.iter().copied()), TEST_TIMEOUT * 2);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let mut lines: Vec<String> = text(&output.stdout).lines().map(str::to_owned).collect();
     lines.extend(text(&output.stderr).lines().map(|line| format!("! {line}")));
@@ -51,7 +58,7 @@ fn check(name: &str) {
 
 /// Runs a script against this node, with more environment variables.
 pub fn check_against(name: &str, node: &Node, variables: &[(&str, &str)]) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts/cli").join(name).with_extension("txt");
+    let file = Path::new(SCRIPTS).join(name).with_extension("txt");
     let transcript = fs::read_to_string(&file).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let mut actual = String::new();
@@ -104,6 +111,22 @@ fn ellipsis_matches_any_text() {
         ("a…b…c", "a1b2bc", true),
     ] {
         assert_eq!(matches_pattern(expected, line), fit, "{expected} {line}");
+    }
+}
+
+#[test]
+fn transcripts_need_neither_gnu_tools_nor_linux() {
+    let padded = regex::Regex::new(r"\b(wc|uniq -c|od) [^|;]*(\| \w+)?").unwrap();
+    // Error numbers above 34 differ between systems.
+    let unportable =
+        regex::Regex::new(r"^\$.*( timeout | setsid |sed -[iu]|date -d|/dev/full|/proc/|\\[|?+])|os error (3[5-9]|[4-9]\d|\d{3})");
+    let unportable = unportable.unwrap();
+    for file in fs::read_dir(SCRIPTS).unwrap() {
+        let path = file.unwrap().path();
+        for line in fs::read_to_string(&path).unwrap().lines() {
+            let is_padded = line.starts_with("$ ") && padded.find_iter(line).any(|found| !found.as_str().ends_with("| squeeze"));
+            assert!(!is_padded && !unportable.is_match(line), "{}: {line}", path.display());
+        }
     }
 }
 

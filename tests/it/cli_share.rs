@@ -1,33 +1,23 @@
 //! `klog consume --share`, and share groups in `klog group` and `klog top`.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::{Node, TEST_TIMEOUT, until};
+use crate::system::{KillOnDrop, output_within};
 
 /// In scripts, `take` consumes topic `t` in share group `g`.
-const PRELUDE: &str =
-    r#"set -eo pipefail; klog() { timeout --foreground -s KILL 120 "$BINARY" "$@"; }; take() { klog consume t --share g "$@"; }"#;
+const PRELUDE: &str = r#"set -eo pipefail; klog() { "$BINARY" "$@"; }; take() { klog consume t --share g "$@"; }"#;
 
 /// A broker and a working directory for shell scripts.
 struct Shell {
     node: Node,
     directory: TempDir,
-}
-
-/// A background process that is killed if its test fails.
-struct Worker(Child);
-
-impl Drop for Worker {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
 }
 
 impl Shell {
@@ -49,7 +39,7 @@ impl Shell {
     /// Checks the exit status and a part of stderr, and returns stdout.
     #[track_caller]
     fn run(&self, script: &str, status: i32, message: &str) -> String {
-        let output = assert_cmd::Command::from_std(self.command(script)).timeout(TEST_TIMEOUT).output().unwrap();
+        let output = output_within(&mut self.command(script), TEST_TIMEOUT);
         assert!(output.status.code() == Some(status) && String::from_utf8_lossy(&output.stderr).contains(message), "{script}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     }
@@ -64,23 +54,17 @@ impl Shell {
     }
 
     /// Starts a worker and waits until it has a record. Its command runs until [`Self::finish`] closes a pipe.
-    fn hold(&self) -> Worker {
+    fn hold(&self) -> KillOnDrop {
         let mut command = self.command(r#"exec "$BINARY" consume t --share g --exec 'echo started; cat <&3' 3<&0"#);
-        let mut worker = Worker(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
+        let mut worker = KillOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
         assert_eq!(BufReader::new(worker.0.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap(), "started");
         worker
     }
 
-    fn finish(&self, mut worker: Worker) {
+    fn finish(&self, mut worker: KillOnDrop) {
         worker.signal(Signal::SIGTERM);
         drop(worker.0.stdin.take());
         assert!(until("the worker exits", TEST_TIMEOUT, || worker.0.try_wait().unwrap()).success());
-    }
-}
-
-impl Worker {
-    fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(self.0.id().cast_signed()), signal).unwrap();
     }
 }
 
@@ -204,7 +188,7 @@ fn the_retry_delay_doubles_but_does_not_delay_the_exit() {
 
 #[test]
 fn jobs_run_concurrently() {
-    let script = "mkfifo pipe; take -e -j 2 --exec 'timeout 30 dd $([ $KLOG_RECORD_OFFSET = 0 ] && echo if || echo of)=pipe'";
+    let script = "mkfifo pipe; take -e -j 2 --exec 'dd $([ $KLOG_RECORD_OFFSET = 0 ] && echo if || echo of)=pipe'";
     Shell::with_records(2).check(script, "2");
 }
 

@@ -15,6 +15,7 @@ use tempfile::TempDir;
 
 use crate::sandbox::CommandOutput;
 use crate::support::{TEST_TIMEOUT, until};
+use crate::system::{needs_user_namespace, unshare};
 
 /// As in `klog cluster up`, an unresponsive node is fenced after one second.
 const SHORT_TIMEOUTS: [&str; 3] = ["broker.heartbeat.interval.ms=200", "broker.session.timeout.ms=1000", "replica.lag.time.max.ms=2000"];
@@ -44,9 +45,10 @@ impl Network {
 
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new("nsenter");
-        command
-            .args(["--target", &self.holder.id().to_string(), "--user", "--net", "--preserve-credentials", program])
-            .stdin(Stdio::null());
+        if needs_user_namespace() {
+            command.args(["--user", "--preserve-credentials"]);
+        }
+        command.args(["--target", &self.holder.id().to_string(), "--net", program]).stdin(Stdio::null());
         command
     }
 
@@ -88,9 +90,7 @@ impl Drop for Machines {
 impl Machines {
     /// Returns `None` without network namespaces or `ip`.
     fn start(settings: &[&'static str]) -> Option<Machines> {
-        let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--net"]);
-        let switch = Network::open(command).filter(|switch| switch.ip("link add switch type bridge"));
+        let switch = Network::open(unshare(&["--net"])).filter(|switch| switch.ip("link add switch type bridge"));
         let Some(switch) = switch else {
             crate::support::skip("network namespaces and iproute2");
             return None;

@@ -147,6 +147,7 @@ fn inherited_signal_dispositions_affect_neither_exit_code_nor_nodes() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn memory_defaults_follow_the_rlimit_unless_overridden() {
     let temporary = tempfile::tempdir().unwrap();
     let script = r#"ulimit -d 524288; exec "$0" cluster run -n 1 --set queued.max.request.bytes=777 -- \
@@ -168,6 +169,7 @@ fn a_signal_leaves_nothing_behind() {
 
 /// A shell does not forward SIGTERM to its children. A process in another session, such as a node of another cluster, must survive.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn signal_also_stops_the_descendants_of_the_command() {
     let script = "exec 3<&0; (cat <&3 &); (trap '' TERM; exec cat <&3) & setsid sh -c 'echo ready; exec cat -u' <&3; :";
     let (command, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", script]);
@@ -180,6 +182,7 @@ fn signal_also_stops_the_descendants_of_the_command() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn descendants_spawned_during_shutdown_are_stopped_too() {
     let inner = "trap 'cat <&3 & exit' TERM; cat <&3 & echo ready; wait";
     let script = format!("exec 3<&0; trap 'exit 0' TERM; sh -c \"{inner}\" & wait");
@@ -194,6 +197,7 @@ fn descendants_spawned_during_shutdown_are_stopped_too() {
 
 /// `timeout` and CI runners signal the whole process group. Many programs treat a second signal as a forced exit.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn group_signal_is_not_sent_twice_and_nohup_processes_survive() {
     let inner = "trap 'echo term >&2' TERM; echo ready; cat; timeout 0.1 cat";
     let script = format!("exec 3<&0; (trap '' HUP TERM; exec cat -u <&3 >/dev/null 2>&1) & sh -c \"{inner}\"; :");

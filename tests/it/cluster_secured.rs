@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::process::Command;
 
 use crate::sandbox::{CommandOutput, Sandbox};
 use crate::support::{TEST_TIMEOUT, skip, until};
@@ -190,8 +189,8 @@ for host in 192.0.2.9 0.0.0.0 192.0.2 yes; do "$0" cluster run -n 1 --expose $ho
 fn a_container_reaches_only_an_exposed_cluster() {
     let sandbox = Sandbox::new();
     let run = |script: &str| {
-        let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--mount", "--net", "sh", "-ec", script, env!("CARGO_BIN_EXE_klog")]);
+        let mut command = crate::system::unshare(&["--mount", "--net"]);
+        command.args(["sh", "-ec", script, env!("CARGO_BIN_EXE_klog")]);
         command.envs(["XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"].map(|name| (name, sandbox.dir.path()))).output()
     };
     if !run("ip link add outer type veth peer name inner").is_ok_and(|output| output.status.success()) {

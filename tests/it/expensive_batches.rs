@@ -45,6 +45,7 @@ fn expensive_request_does_not_block_other_clients() {
 
 /// With this memory limit, only one large batch is decompressed at a time.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn small_batches_do_not_each_wait_for_a_large_one() {
     let (data, mut command) = (tempfile::tempdir().unwrap(), Command::new("sh"));
     command.args(["-c", "ulimit -d 500000 && exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_klog")]);

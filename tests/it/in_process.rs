@@ -41,9 +41,10 @@ pub struct InProcessCluster {
     pub more_addresses: BTreeMap<i32, SocketAddr>,
 }
 
-/// A port that stays reserved until this is dropped, even while nothing listens on it.
+/// A free port. On Linux it stays reserved until this is dropped, even while nothing listens on it.
 pub struct Port {
-    socket: TcpSocket,
+    address: SocketAddr,
+    _reservation: Option<TcpSocket>,
     /// `SO_SNDBUF` of accepted connections.
     send_buffer_bytes: Option<usize>,
 }
@@ -58,11 +59,14 @@ impl Port {
         // With `SO_REUSEADDR` on both, another socket can listen on the port as long as this one does not.
         socket.set_reuseaddr(true).unwrap();
         socket.bind(address.parse().unwrap()).unwrap();
-        Port { socket, send_buffer_bytes: None }
+        let address = socket.local_addr().unwrap();
+        // Only Linux allows that for the same address.
+        let _reservation = cfg!(target_os = "linux").then_some(socket);
+        Port { address, _reservation, send_buffer_bytes: None }
     }
 
     pub fn address(&self) -> SocketAddr {
-        self.socket.local_addr().unwrap()
+        self.address
     }
 
     /// Listens on the port and returns the `fd:N` address through which a node adopts the socket.

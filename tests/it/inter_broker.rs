@@ -51,14 +51,15 @@ impl Pair {
 
     /// Starts node 2 and returns its warning about TLS.
     fn fail_to_join(&self, configs: &str) -> String {
-        let (log, mut command) = (self.dir.path().join("log"), Command::new("timeout"));
-        command.args(["60", env!("CARGO_BIN_EXE_klog"), "serve", "--listen=127.0.0.1:0", "--data"]).arg(self.dir.path().join("2"));
+        let (log, mut command) = (self.dir.path().join("log"), Command::new(env!("CARGO_BIN_EXE_klog")));
+        command.args(["serve", "--listen=127.0.0.1:0", "--data"]).arg(self.dir.path().join("2"));
         command.args(self.arguments(2, configs)).envs([SECRET]).stdout(Stdio::piped()).stderr(fs::File::create(&log).unwrap());
-        let child = command.spawn().unwrap();
+        let mut child = crate::system::KillOnDrop(command.spawn().unwrap());
         let find = || fs::read_to_string(&log).unwrap().lines().find(|line| line.contains("peer_tls_failed")).map(str::to_owned);
         let warning = until("the handshake fails", TEST_TIMEOUT, find);
-        nix::sys::signal::kill(nix::unistd::Pid::from_raw(child.id().cast_signed()), nix::sys::signal::SIGTERM).unwrap();
-        assert_eq!(child.wait_with_output().unwrap().stdout, b"", "it never became ready");
+        child.signal(nix::sys::signal::SIGTERM);
+        until("the node exits", TEST_TIMEOUT, || child.0.try_wait().unwrap());
+        assert_eq!(std::io::read_to_string(child.0.stdout.take().unwrap()).unwrap(), "", "it never became ready");
         warning
     }
 

@@ -109,6 +109,7 @@ mod stale_replicas;
 mod support;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod syscall_faults;
+mod system;
 mod terminal;
 mod throttle;
 mod tidy;

@@ -134,6 +134,7 @@ fn open_with_memory(data: &Path, mib: usize) -> Node {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_node_with_more_replicas_than_memory_starts_loses_nothing_and_deletes_topics() {
     const LONG_TIMEOUTS: [&str; 4] = ["-X", "default.api.timeout.ms=60000", "-X", "request.timeout.ms=60000"];
     let dir = tempfile::tempdir().unwrap();

@@ -41,6 +41,7 @@ fn produce(client: &mut RawConnection, partitions: i32, mut batch: BatchBuilder,
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn partly_received_requests_stay_within_the_budget_with_and_without_sasl() {
     for arguments in [&[][..], &["--set", "sasl.enabled.mechanisms=PLAIN", "--first-user", "admin"]] {
         let (_dir, node) = limited_node(128, arguments);
@@ -93,6 +94,7 @@ fn a_trickling_client_cannot_keep_the_budget() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn new_producers_are_rejected_at_the_limit_and_known_ones_stay_idempotent() {
     let (_dir, node) = limited_node(128, &[]);
     ok(&node, &["topic", "create", "t", "-p", "50"], b"");
@@ -115,6 +117,7 @@ fn new_producers_are_rejected_at_the_limit_and_known_ones_stay_idempotent() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn running_out_of_memory_for_a_batch_is_retriable() {
     let (_dir, node) = limited_node(96, &[]);
     ok(&node, &["topic", "create", "t", "-c", "max.message.bytes=10000000"], b"");

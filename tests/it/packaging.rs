@@ -7,6 +7,7 @@ use std::process::Command;
 use serde_yaml::Value;
 
 use crate::support::{TEST_TIMEOUT, skip};
+use crate::system::unshare;
 
 const KLOG: &str = env!("CARGO_BIN_EXE_klog");
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
@@ -32,8 +33,8 @@ fn stdout(command: Command) -> String {
 /// namespaces, so the default ports are free and no process survives. The host name `kafka` is a loopback address other than localhost.
 /// Returns `None`, to skip the test, if namespaces are unavailable.
 fn isolated(directory: &Path, server: &str, client: &str) -> Option<Command> {
-    let namespaces = ["--map-root-user", "--mount", "--net", "--pid", "--kill-child"];
-    if !Command::new("unshare").args(namespaces).args(["ip", "link", "set", "lo", "up"]).status().is_ok_and(|status| status.success()) {
+    let namespaces = ["--mount", "--net", "--pid", "--kill-child"];
+    if !unshare(&namespaces).args(["ip", "link", "set", "lo", "up"]).status().is_ok_and(|status| status.success()) {
         skip("network namespaces and the ip program");
         return None;
     }
@@ -46,8 +47,8 @@ fn isolated(directory: &Path, server: &str, client: &str) -> Option<Command> {
          kill $!; wait $!"
     );
     let path = format!("{}:{}", Path::new(KLOG).parent().unwrap().display(), std::env::var("PATH").unwrap());
-    let mut command = Command::new("unshare");
-    command.args(namespaces).args(["sh", "-ec", &script]).current_dir(directory).env_clear().env("PATH", path).env("HOME", directory);
+    let mut command = unshare(&namespaces);
+    command.args(["sh", "-ec", &script]).current_dir(directory).env_clear().env("PATH", path).env("HOME", directory);
     Some(command)
 }
 

@@ -273,11 +273,7 @@ pub fn skip(requirement: &str) {
 
 /// Returns an `unshare` command that runs its arguments in a new mount namespace, or `None` if those are unavailable.
 pub fn in_mount_namespace() -> Option<Command> {
-    let unshare = || {
-        let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--mount"]);
-        command
-    };
+    let unshare = || crate::system::unshare(&["--mount"]);
     let possible = unshare().args(["mount", "-t", "tmpfs", "none", "/mnt"]).stderr(Stdio::null()).status();
     if !possible.is_ok_and(|status| status.success()) {
         skip("mount namespaces");

@@ -411,6 +411,7 @@ fn a_local_cluster_remembers_its_voters() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn replicas_that_do_not_fit_in_memory_are_rejected() {
     let mut cluster = Cluster::new(&[1], &["num.partitions=9000", "default.replication.factor=2"]);
     cluster.memory_mib.insert(2, 64);

@@ -116,10 +116,14 @@ impl MockMsk {
     }
 }
 
-/// Returns a shell command that prints credentials as the AWS CLI does. `expiry` is an argument for `date -d`.
-fn print_credentials(key: &str, expiry: &str) -> String {
+/// Returns a shell command that prints credentials as the AWS CLI does. They expire `lifetime_s` after it runs.
+fn print_credentials(key: &str, lifetime_s: i32) -> String {
     let json = r#"{"Version": 1, "AccessKeyId": "%s", "SecretAccessKey": "s3cret", "SessionToken": "a/b+c=", "Expiration": "%s"}"#;
-    format!("printf '{json}' {key} $(date -u -Iseconds -d '{expiry}')")
+    // POSIX `date` has no arithmetic, so it prints the local time of a zone that is ahead of UTC by the lifetime.
+    let sign = if lifetime_s > 0 { '-' } else { '+' };
+    let seconds = lifetime_s.abs();
+    let zone = format!("ZZZ{sign}{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+    format!("printf '{json}' {key} $(TZ={zone} date +%Y-%m-%dT%H:%M:%S+00:00)")
 }
 
 /// The messages are from AWS's signers at a fixed time: aws-msk-iam-auth 2.3.9 for Java, and aws-msk-iam-sasl-signer-python 1.0.2. The
@@ -175,7 +179,7 @@ fn credentials_and_the_region_come_from_the_first_source() {
     user.write(".aws/credentials", &["default", "work", "role"].map(section).concat());
     user.write(".aws/config", "[profile role]\nrole_arn = arn:role\nsource_profile = role\n");
     user.write("elsewhere", &section("other"));
-    user.install("aws", &print_credentials("CLI", "1 hour"));
+    user.install("aws", &print_credentials("CLI", 3600));
     let export = "configure export-credentials --format=process";
     let assume = "sts assume-role --role-arn=arn:r --role-session-name=klog --region=us-east-2 --query=Credentials --output=json";
     for (variables, options, flags, expected, run) in [
@@ -199,7 +203,7 @@ fn credentials_and_the_region_come_from_the_first_source() {
 #[test]
 fn failures_name_the_cause_and_the_fix() {
     let msk = MockMsk::start(0);
-    let (sso, expired) = ("echo 'Token has expired and refresh failed' >&2; exit 255", print_credentials("OLD", "1 hour ago"));
+    let (sso, expired) = ("echo 'Token has expired and refresh failed' >&2; exit 255", print_credentials("OLD", -3600));
     let wrong_keys = "AWS_ACCESS_KEY_ID=A AWS_SECRET_ACCESS_KEY=wrong-s3cret AWS_SESSION_TOKEN=s3cret AWS_REGION=us-east-1";
     let cases = [
         ("", "", "", "", 1, ["the command 'aws': cannot run it", "set AWS_ACCESS_KEY_ID"]),
@@ -230,7 +234,7 @@ fn a_tail_refreshes_its_credentials_without_being_rejected() {
     let flags = msk.flags(&user, IAM);
     let produce = |line: &[u8]| ok(&msk.proxy.node, &["produce", "t", "--address-map", &format!("*={}", msk.proxy.node.address())], line);
     produce(b"before\n");
-    let (first, second) = (print_credentials("FIRST", "4 seconds"), print_credentials("SECOND", "1 hour"));
+    let (first, second) = (print_credentials("FIRST", 4), print_credentials("SECOND", 3600));
     user.install("aws", &format!("if [ $(wc -l < runs) = 1 ]; then {first}; else {second}; fi"));
     let mut tail = until("short-lived credentials arrive in time", TEST_TIMEOUT, || {
         user.take_runs();

@@ -155,6 +155,7 @@ fn the_proxy_carries_http_and_https_to_the_registry_and_the_token_endpoint() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn three_brokers_are_mapped_and_a_shared_address_is_rejected() {
     // As in Kubernetes, the brokers share a port. Nothing listens on it.
     let (user, names) = (User::new(), ["127.0.0.2:1", "127.0.0.3:1", "127.0.0.4:1"]);
@@ -179,6 +180,7 @@ fn three_brokers_are_mapped_and_a_shared_address_is_rejected() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn the_suggested_map_works() {
     let (user, node) = (User::new(), Node::start_with(&["--advertise", "127.0.0.2:1"]));
     let create = format!("topic create t -b {}", node.address());
