@@ -84,6 +84,7 @@ mod incidents;
 mod inter_broker;
 mod leader_epochs;
 mod listeners;
+mod localhost;
 mod logging;
 mod many_files;
 mod many_partitions;

@@ -46,7 +46,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     ("toolkit", &["types", "os", "config", "schema", "client"]),
     ("http", &["os", "client"]),
-    ("registry", &["types", "config", "schema", "client", "http"]),
+    ("registry", &["types", "os", "config", "schema", "client", "http"]),
     ("cluster", &["types", "os", "wire", "config", "fault", "log", "client", "broker"]),
     ("console", &["types", "os", "schema", "client", "http", "registry", "toolkit", "cluster"]),
     ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn", "share", "partition"]),

@@ -7,6 +7,7 @@ use std::ops::Bound;
 use std::sync::LazyLock;
 
 use super::acl::{ANY, Acl, AclEntry, AclFilter, AclOperation, PatternFilter, PatternType, Permission, ResourceKind, USER_PREFIX};
+use crate::types::host_identity;
 
 /// The ACLs of a cluster, indexed by resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -132,7 +133,7 @@ pub struct Requester<'a> {
 impl AclEntry {
     fn applies_to(&self, requester: Requester<'_>) -> bool {
         let user = self.principal.strip_prefix(USER_PREFIX);
-        let is_from = |host: &str| host == ANY || host == requester.host || is_same_address(host, requester.host);
+        let is_from = |host: &str| host == ANY || host == requester.host || is_same_host(host, requester.host);
         user.is_some_and(|user| user == requester.user || user == ANY) && is_from(&self.host)
     }
 
@@ -141,9 +142,9 @@ impl AclEntry {
     }
 }
 
-/// Compares two IP addresses, which may be written differently, such as IPv4 mapped to IPv6.
-fn is_same_address(one: &str, other: &str) -> bool {
-    let read = |text: &str| text.parse::<IpAddr>().ok().map(|address| address.to_canonical());
+/// Returns whether two IP addresses, which may be written differently, belong to one host.
+fn is_same_host(one: &str, other: &str) -> bool {
+    let read = |text: &str| text.parse::<IpAddr>().ok().map(host_identity);
     read(one).is_some_and(|one| Some(one) == read(other))
 }
 
@@ -274,6 +275,20 @@ mod tests {
         check(&["allow alice * all topic t", "deny * * all topic *"], "read", "topic", "t", false);
         check(&["allow alice * all topic t", "deny * * read topic t"], "describe", "topic", "t", true);
         check(&["allow alice * all topic t", "deny bob * all topic t"], "read", "topic", "t", true);
+    }
+
+    #[test]
+    fn the_two_loopback_addresses_are_one_host() {
+        let reads = |rules: &[&str], host| {
+            let mut acls = Acls::default();
+            rules.iter().for_each(|rule| acls.insert(&Acl::parse_for_test(rule)));
+            Authorizer::default().allows(&acls, Requester { user: "alice", host }, AclOperation::Read, ResourceKind::Topic, "t")
+        };
+        for (named, from) in [("127.0.0.1", "::1"), ("0:0:0:0:0:0:0:1", "127.0.0.1")] {
+            assert!(reads(&[&format!("allow * {named} read topic t")], from));
+            assert!(!reads(&["allow * * read topic t", &format!("deny * {named} read topic t")], from));
+            assert!(!reads(&[&format!("allow * {named} read topic t")], "127.0.0.2"));
+        }
     }
 
     #[test]

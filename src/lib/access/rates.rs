@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use sha2::{Digest, Sha256};
 
-use crate::types::Tick;
+use crate::types::{Tick, host_addresses, host_identity};
 
 use super::quota::{EntityName, Quota, QuotaEntity, QuotaKey};
 
@@ -116,11 +116,11 @@ impl QuotaTracker {
 
     /// Records a new connection, and returns the throttle time of its address in milliseconds. A throttled connection is not counted.
     pub fn connect(&mut self, now: Tick, from: IpAddr) -> u64 {
-        let address = from.to_canonical().to_string();
-        let entity = |ip| QuotaEntity { ip: Some(ip), ..QuotaEntity::default() };
-        let own = self.quotas.get(&entity(EntityName::Name(address.clone()))).or_else(|| self.quotas.get(&entity(EntityName::Default)));
+        let mut names = host_addresses(from).map(|address| EntityName::Name(address.to_string())).chain([EntityName::Default]);
+        let own = names.find_map(|ip| self.quotas.get(&QuotaEntity { ip: Some(ip), ..QuotaEntity::default() }));
         let Some(quota) = own.and_then(|limits| limits.get(&QuotaKey::ConnectionCreationRate)).copied() else { return 0 };
-        let account = Account { key: QuotaKey::ConnectionCreationRate, names: [Some(account_name(&address)), None] };
+        let account =
+            Account { key: QuotaKey::ConnectionCreationRate, names: [Some(account_name(&host_identity(from).to_string())), None] };
         let throttle_ms = self.record(now, account.clone(), quota.get(), 1.0);
         if throttle_ms > 0 {
             self.record(now, account, quota.get(), -1.0);
@@ -327,6 +327,20 @@ mod tests {
         assert_eq!(ledger.connect(at(0), home), 1000);
         assert_eq!(ledger.connect(at(0), other), 0);
         assert_eq!(ledger.connect(at(11_000), home), 0);
+    }
+
+    #[test]
+    fn the_two_loopback_addresses_share_a_connection_quota() {
+        for entity in ["ip:*", "ip:127.0.0.1", "ip:::1"] {
+            let mut ledger = tracker(&[&format!("{entity} connection_creation_rate=1")]);
+            let addresses = ["127.0.0.1", "::1"].map(|ip| ip.parse().expect("an address"));
+            for from in addresses.repeat(5) {
+                assert_eq!(ledger.connect(at(0), from), 0);
+            }
+            for from in addresses {
+                assert_eq!(ledger.connect(at(0), from), 1000, "{entity} {from}");
+            }
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::keys::{RACK_AWARE, Scope, key, keys};
 use super::layers::Layers;
 use super::value::{Value, address_counts};
 use super::{ConfigError, Settings, TopicConfig};
-use crate::types::{CollectMap as _, limits};
+use crate::types::{CollectMap as _, host_addresses, limits};
 
 /// The defaults that differ from Kafka's. They are applied as static configs.
 ///
@@ -370,9 +370,10 @@ impl BrokerConfig {
         }
     }
 
-    /// Returns the connection limit of an address.
+    /// Returns the connection limit of an address. An override for 127.0.0.1 or `::1` also applies to the other, unless both have one.
     pub fn connections_max_of(&self, address: IpAddr) -> usize {
-        self.connections_per_address.get(&address).copied().unwrap_or(self.connections_per_address_max)
+        let overridden = host_addresses(address).find_map(|address| self.connections_per_address.get(&address));
+        overridden.copied().unwrap_or(self.connections_per_address_max)
     }
 }
 

@@ -22,12 +22,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
 use crate::client::{Client, ClientConfig, ClientError, ConnectOptions, OffsetReset};
 use crate::cluster::Home;
 use crate::http::ServerTls;
+use crate::os::Acceptor;
 use crate::registry::RegistryClient;
 use guard::Guard;
 use history::History;
@@ -67,14 +67,14 @@ pub struct ConsoleConfig {
 
 /// A console that is bound to its address.
 pub struct ConsoleServer {
-    listener: TcpListener,
+    listener: Acceptor,
     address: SocketAddr,
     console: Arc<Console>,
 }
 
 impl ConsoleServer {
     /// Prepares the console. It connects to the brokers only when a page needs them.
-    pub fn new(listener: TcpListener, mut config: ConsoleConfig) -> io::Result<ConsoleServer> {
+    pub fn new(listener: Acceptor, mut config: ConsoleConfig) -> io::Result<ConsoleServer> {
         // Whatever a profile sets, browsing must not create topics or act as a group.
         config.client.allow_auto_create = false;
         let consumer = &mut config.client.consumer;
@@ -82,7 +82,7 @@ impl ConsoleServer {
         (consumer.partition_bytes_max, consumer.fetch_bytes_max, consumer.queued_bytes_max) = (512 << 10, 2 << 20, 4 << 20);
         crate::os::keep_heaps_small();
 
-        let address = listener.local_addr()?;
+        let address = listener.address();
         let console = Console {
             guard: Guard::new(address, &config)?,
             config,

@@ -17,11 +17,12 @@ use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use crate::os::Acceptor;
 pub use tls::ServerTls;
 
 /// The largest request line with its headers.
@@ -56,7 +57,7 @@ const LIMITS: Limits = Limits {
 };
 
 /// Serves `router` until `stop` completes, then lets requests in progress finish.
-pub async fn serve(listener: TcpListener, tls: Option<ServerTls>, router: Router, stop: impl Future<Output = ()> + Send) {
+pub async fn serve(listener: Acceptor, tls: Option<ServerTls>, router: Router, stop: impl Future<Output = ()> + Send) {
     serve_within(LIMITS, listener, tls, router, stop).await;
 }
 
@@ -67,7 +68,7 @@ pub fn is_local_host(headers: &HeaderMap) -> bool {
     host == "localhost" || host.ends_with(".localhost") || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
-async fn serve_within(limits: Limits, listener: TcpListener, tls: Option<ServerTls>, router: Router, stop: impl Future<Output = ()>) {
+async fn serve_within(limits: Limits, mut listener: Acceptor, tls: Option<ServerTls>, router: Router, stop: impl Future<Output = ()>) {
     let (close, mut connections, mut stop) = (watch::Sender::new(()), JoinSet::new(), pin!(stop));
     loop {
         let accepted = tokio::select! {
@@ -127,8 +128,8 @@ mod tests {
     const REQUEST: &str = "POST / HTTP/1.1\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n";
 
     async fn echo_server(limits: Limits, stop: impl Future<Output = ()> + Send + 'static) -> SocketAddr {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
+        let listener = Acceptor::new(crate::os::bind_listener("127.0.0.1:0").unwrap(), None).unwrap();
+        let address = listener.address();
         tokio::spawn(serve_within(limits, listener, None, Router::new().fallback(async |body: String| body), stop).boxed());
         address
     }

@@ -3,6 +3,7 @@
 //! This is the only module with `unsafe` code. It treats file contents as opaque bytes.
 
 mod appender;
+mod bind;
 mod budget;
 mod compat;
 mod disk;
@@ -18,6 +19,8 @@ mod sigbus;
 pub mod sys;
 
 pub use appender::{Appender, PrefaultJob, WINDOW_BYTES_MAX, WriteBack};
+#[doc(hidden)]
+pub use bind::{Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener, is_ipv6_loopback_in_use};
 pub use budget::{BudgetGuard, DESCRIPTORS, MAPPINGS, ResourceBudget};
 pub use compat::*;
 pub use disk::{Disk, FolderDisk};

@@ -4,6 +4,7 @@ pub mod files;
 pub mod limits;
 pub mod pattern;
 
+mod address;
 mod collections;
 mod fetch_order;
 mod ids;
@@ -16,6 +17,7 @@ mod voting;
 #[cfg(test)]
 pub mod script;
 
+pub(crate) use address::{host_addresses, host_identity};
 #[doc(hidden)]
 pub use collections::{CollectMap, OrderBy};
 pub(crate) use fetch_order::FetchOrder;

@@ -1,10 +1,11 @@
 //! `klog console`: serves the web console.
 
 use std::io::ErrorKind;
+use std::net::TcpListener;
 
 use klog::console::{ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, PublicUrl, TOKEN_VARIABLE, run_jq_worker};
+use klog::os::{bind_listener, is_ipv6_loopback_in_use};
 use serde_json::json;
-use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 
 use crate::args::{self, InvalidValue};
@@ -15,6 +16,8 @@ use crate::process::signals;
 use crate::session::{self, CommandProperties, SessionConfig};
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
+/// Replaces the default address if that is in use.
+const FREE_ADDRESS: &str = "127.0.0.1:0";
 const MIN_TOKEN_LEN: usize = 16;
 const WORKER_THREADS: usize = 2;
 /// Short timeouts keep pages responsive while a broker hangs.
@@ -94,7 +97,8 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKER_THREADS))?;
     let outcome = runtime.block_on(async {
         let mut shutdown = signals::listen()?;
-        let server = ConsoleServer::new(bind(args.listen.as_deref()).await?, config)?;
+        let listener = super::listen::with_ipv6_loopback(bind(args.listen.as_deref())?, out)?;
+        let server = ConsoleServer::new(listener, config)?;
         if out.json {
             out.print_json(&json!({ "url": server.url(), "address": server.address().to_string() }))?;
         } else {
@@ -110,10 +114,11 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     outcome
 }
 
-async fn bind(explicit: Option<&str>) -> Result<TcpListener, Failure> {
+fn bind(explicit: Option<&str>) -> Result<TcpListener, Failure> {
     let address = explicit.unwrap_or(DEFAULT_ADDRESS);
-    let bound = match TcpListener::bind(address).await {
-        Err(error) if explicit.is_none() && error.kind() == ErrorKind::AddrInUse => TcpListener::bind("127.0.0.1:0").await,
+    let bound = match bind_listener(address) {
+        Err(error) if explicit.is_none() && error.kind() == ErrorKind::AddrInUse => bind_listener(FREE_ADDRESS),
+        Ok(listener) if explicit.is_none() && listener.local_addr().is_ok_and(is_ipv6_loopback_in_use) => bind_listener(FREE_ADDRESS),
         bound => bound,
     };
     bound.map_err(|error| match error.kind() {

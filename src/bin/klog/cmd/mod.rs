@@ -9,6 +9,7 @@ mod console;
 mod consume;
 mod group;
 mod https;
+mod listen;
 mod log;
 mod mirror;
 mod produce;

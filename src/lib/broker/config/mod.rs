@@ -46,7 +46,7 @@ pub struct ServerConfig {
     /// The node id, unique within the cluster. The default is 1. It is stored in the data directory and cannot change afterwards.
     pub node_id: BrokerId,
     /// The `host:port` of the first client listener. Port 0 picks a free port. `fd:N` takes ownership of the listening socket inherited
-    /// as file descriptor N.
+    /// as file descriptor N. Every listener on 127.0.0.1 or 0.0.0.0 also serves `[::1]`, unless another listener names that address.
     pub listen: String,
     /// The address advertised to clients. By default, a single node advertises the address that each client connected to, and a node in
     /// a cluster advertises its listen address.

@@ -19,7 +19,8 @@ use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::state::listener::Listener;
 use crate::broker::telemetry::notices::{CloseReason, Notice};
 use crate::config::BrokerConfig;
-use crate::os;
+use crate::os::{self, Acceptor};
+use crate::types::host_identity;
 
 /// The pause after `accept` fails, and the longest wait before a limit is checked again.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -71,14 +72,15 @@ impl Connections {
     /// Registers a connection. Returns `None` if its IP address has reached `max.connections.per.ip`.
     fn register(self: &Arc<Self>, stream: &Arc<TcpStream>, from: IpAddr, config: &BrokerConfig) -> Option<Entry> {
         let mut open = self.open();
-        let count = open.by_address.get(&from).copied().unwrap_or(0);
+        let host = host_identity(from);
+        let count = open.by_address.get(&host).copied().unwrap_or(0);
         if count >= config.connections_max_of(from) {
             return None;
         }
-        open.by_address.insert(from, count + 1);
+        open.by_address.insert(host, count + 1);
         open.last_id += 1;
         let id = open.last_id;
-        open.sockets.insert(id, (from, Arc::clone(stream)));
+        open.sockets.insert(id, (host, Arc::clone(stream)));
         Some(Entry { id, connections: Arc::clone(self), _counted: os::DESCRIPTORS.hold() })
     }
 }
@@ -96,12 +98,17 @@ impl Drop for Entry {
     }
 }
 
-/// Accepts client connections until dropped. `sockets` has one socket per listener of the node, in the same order.
+/// Accepts client connections until dropped. `acceptors` has one entry per listener of the node, in the same order.
 ///
 /// The limits apply to all listeners together. At the connection limit, new clients wait in the kernel's backlog, as in Kafka. While the
 /// node is isolated, connections are refused, which makes clients try other brokers.
-pub async fn accept(sockets: Vec<TcpListener>, node: Arc<Node>, connections: Arc<Connections>) {
-    let mut listeners: Listeners = sockets.into_iter().zip(node.listeners.iter().cloned()).collect();
+pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<Connections>) {
+    let mut listeners = Listeners::new();
+    for (acceptor, listener) in acceptors.into_iter().zip(node.listeners.iter()) {
+        for (at, socket) in acceptor.into_sockets().into_iter().enumerate() {
+            listeners.push_back((socket, SocketRole { listener: Arc::clone(listener), is_optional: at > 0 }));
+        }
+    }
     let descriptors = os::sys::descriptor_limit().unwrap_or(u64::MAX);
     let descriptor_limit = descriptors / DESCRIPTORS_FOR_CLIENTS.1 * DESCRIPTORS_FOR_CLIENTS.0;
     let descriptor_limit = usize::try_from(descriptor_limit).unwrap_or(usize::MAX);
@@ -138,21 +145,35 @@ pub async fn accept(sockets: Vec<TcpListener>, node: Arc<Node>, connections: Arc
                 continue;
             }
         };
-        for (socket, address, listener) in closed {
-            let Ok(again) = listen_again(&node, socket, address).await else { return };
-            listeners.push_back((again, listener));
+        for (socket, address, role) in closed {
+            // Waiting for an optional socket's port would keep the other sockets from being served.
+            if !role.is_optional {
+                listen_again(&node, &socket, address).await;
+            } else if let Err(error) = os::listen_again(&socket, address) {
+                tracing::warn!(target: "klog::broker", "cannot listen on {address} again ({error}); the listener now serves only IPv4");
+                continue;
+            }
+            let Ok(again) = TcpListener::from_std(socket) else { return };
+            listeners.push_back((again, role));
         }
     }
 }
 
-/// The listeners and their sockets, least recently served first.
-type Listeners = VecDeque<(TcpListener, Arc<Listener>)>;
+/// The sockets of all listeners, least recently served first.
+type Listeners = VecDeque<(TcpListener, SocketRole)>;
+
+/// What a socket serves.
+struct SocketRole {
+    listener: Arc<Listener>,
+    /// Whether this is the listener's second socket, on `[::1]`.
+    is_optional: bool,
+}
 
 /// Accepts the next connection on any listener. Listeners are polled round-robin, so a busy one cannot starve the others.
 async fn accept_next(listeners: &mut Listeners) -> (io::Result<(TcpStream, SocketAddr)>, Arc<Listener>) {
     poll_fn(|waker| {
-        let ready = listeners.iter().enumerate().find_map(|(at, (socket, listener))| match socket.poll_accept(waker) {
-            Poll::Ready(accepted) => Some((at, (accepted, Arc::clone(listener)))),
+        let ready = listeners.iter().enumerate().find_map(|(at, (socket, role))| match socket.poll_accept(waker) {
+            Poll::Ready(accepted) => Some((at, (accepted, Arc::clone(&role.listener)))),
             Poll::Pending => None,
         });
         let Some((at, next)) = ready else { return Poll::Pending };
@@ -177,18 +198,17 @@ async fn pace(node: &Node) {
 }
 
 /// Removes the last `count` listeners, and takes their sockets from Tokio, which considers a stopped one permanently closed.
-fn deregister_last(count: usize, listeners: &mut Listeners) -> io::Result<Vec<(std::net::TcpListener, SocketAddr, Arc<Listener>)>> {
+fn deregister_last(count: usize, listeners: &mut Listeners) -> io::Result<Vec<(std::net::TcpListener, SocketAddr, SocketRole)>> {
     let last = listeners.split_off(listeners.len() - count).into_iter();
-    last.map(|(socket, listener)| socket.local_addr().and_then(|address| Ok((socket.into_std()?, address, listener)))).collect()
+    last.map(|(socket, role)| socket.local_addr().and_then(|address| Ok((socket.into_std()?, address, role)))).collect()
 }
 
 /// Makes a socket listen again at its address.
-async fn listen_again(node: &Node, socket: std::net::TcpListener, address: SocketAddr) -> io::Result<TcpListener> {
-    while let Err(error) = os::listen_again(&socket, address) {
+async fn listen_again(node: &Node, socket: &std::net::TcpListener, address: SocketAddr) {
+    while let Err(error) = os::listen_again(socket, address) {
         node.partitions.notices().log_once(&Notice::ListenFailed { address, why: error.to_string() });
         tokio::time::sleep(ACCEPT_BACKOFF).await;
     }
-    TcpListener::from_std(socket)
 }
 
 /// Applies the per-address limits to a new connection and starts its task.
@@ -199,7 +219,7 @@ fn start_connection(node: &Arc<Node>, listener: Arc<Listener>, connections: &Arc
     // Without keepalive, a client whose machine has vanished is detected only by the idle timeout.
     let _ = enable_keepalive(&stream);
     let stream = Arc::new(stream);
-    let Some(entry) = connections.register(&stream, peer.ip().to_canonical(), &node.settings()) else {
+    let Some(entry) = connections.register(&stream, peer.ip(), &node.settings()) else {
         return node.partitions.notices().log_closed(CloseReason::TooManyConnections);
     };
     let throttle = node.quotas.connect(node.clock().tick(), peer.ip());

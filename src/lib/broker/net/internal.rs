@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio_rustls::rustls::ServerConnection;
 
 use crate::broker::api::node::Node;
 use crate::broker::state::peers::IncomingPeer;
 use crate::client::peer::{PeerConnectionClass, enable_dead_peer_detection};
+use crate::os::Acceptor;
 
 use super::connection::{self, Caller};
 use super::pending::PendingConnections;
@@ -21,7 +22,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Accepts inter-broker connections until dropped, which also closes them.
-pub async fn listen(listener: TcpListener, node: Arc<Node>) {
+pub async fn listen(mut listener: Acceptor, node: Arc<Node>) {
     let mut pending = PendingConnections::default();
     let mut serving = JoinSet::new();
     loop {

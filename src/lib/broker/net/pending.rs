@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use tokio::sync::oneshot;
 
+use crate::types::host_identity;
 use crate::types::limits::PENDING_CONNECTIONS_MAX;
 
 /// The pending connections of one listener, oldest first.
@@ -25,7 +26,7 @@ impl PendingConnections {
             self.0.remove(oldest.map_or(0, |(i, _)| i));
         }
         let (sender, evicted) = oneshot::channel();
-        self.0.push_back((from, sender));
+        self.0.push_back((host_identity(from), sender));
         PendingConnection(evicted)
     }
 }

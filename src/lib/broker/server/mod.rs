@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
-use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -28,8 +27,9 @@ use crate::broker::runtime::tasks::Tasks;
 use crate::broker::runtime::waker::WorkerWaker;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::log::LogError;
+use crate::os::Acceptor;
 
-use sockets::{bind, reachable};
+use sockets::{Sockets, reachable};
 
 /// How long in-flight requests may take to finish at shutdown.
 const STOP_GRACE: Duration = Duration::from_millis(300);
@@ -116,34 +116,12 @@ impl Server {
     }
 
     async fn open(mut config: ServerConfig, opened: oneshot::Sender<Arc<Node>>) -> Result<Server, StartError> {
-        let mut owned_fds = Vec::new();
         config.check_listeners()?;
-        let (mut sockets, mut addresses) = (Vec::new(), Vec::new());
-        let more = config.more_listeners.iter_mut().map(|more| (&mut more.listen, &mut more.advertise));
-        let all: Vec<_> = [(&mut config.listen, &mut config.advertise)].into_iter().chain(more).collect();
-        for (at, advertise) in all {
-            let (socket, address) = bind(at, &mut owned_fds).await?;
-            if let Some(advertised) = advertise.as_mut().filter(|advertised| advertised.port == 0) {
-                advertised.port = address.port();
-            }
-            // The `listeners` config must report an address, not a descriptor.
-            if at.starts_with("fd:") {
-                *at = address.to_string();
-            }
-            sockets.push(socket);
-            addresses.push(address);
-        }
-        let internal = match &config.cluster {
-            Some(cluster) => Some(bind(&cluster.internal_listen, &mut owned_fds).await?),
-            None => None,
-        };
-        let http = match &config.http {
-            Some(at) => Some(bind(at, &mut owned_fds).await?),
-            None => None,
-        };
+        let Sockets { clients, internal, http } = Sockets::bind(&mut config).await?;
+        let addresses: Vec<SocketAddr> = clients.iter().map(Acceptor::address).collect();
         let no_thread = |error| StartError::Failed(format!("cannot start a thread: {error}"));
         let _waker = WorkerWaker::start(tokio::runtime::Handle::current()).map_err(no_thread)?;
-        let reachable = reachable(&config, &addresses, internal.as_ref().map(|(_, address)| *address));
+        let reachable = reachable(&config, &addresses, internal.as_ref().map(Acceptor::address));
         let internal_address = reachable.internal.as_ref().map(|(host, port)| address_text(host, *port));
         let starting = Supervisor::default();
         let Some(opening) = starting.spawn_blocking("opening the data directory", move || wiring::open(config, internal_address)).await
@@ -155,29 +133,29 @@ impl Server {
         // The caller may have dropped the receiver.
         let _ = opened.send(Arc::clone(&node));
         let queue = quorum::start(wiring::publisher(&node), node.tasks.supervisor(), parts).map_err(no_thread)?;
-        let http_address = http.as_ref().map(|(_, address)| *address);
+        let http_address = http.as_ref().map(Acceptor::address);
         let mut server =
             Server { node: node.clone(), addresses, http_address, connections: Arc::default(), services: JoinSet::new(), _waker };
         server.services.spawn(halt_on_panic(node.tasks.clone(), node.quorum.clone()));
-        if let Some((listener, _)) = http {
+        if let Some(listener) = http {
             server.spawn("the HTTP listener", http::serve(listener, node.clone()).boxed());
         }
         server.spawn("the controller", wiring::controller(&node).run(queue).boxed());
-        server.connect_peers(internal.map(|(listener, _)| listener));
+        server.connect_peers(internal);
         let joining = node.tasks.supervisor().clone().critical("joining the cluster", join(node.clone(), reachable).boxed());
         tokio::select! {
             Some(joined) = joining => joined?,
             reason = server.failed() => return Err(StartError::Failed(reason)),
         }
         server.spawn_drivers();
-        server.spawn("the client listener", accept(sockets, node.clone(), server.connections.clone()).boxed());
+        server.spawn("the client listener", accept(clients, node.clone(), server.connections.clone()).boxed());
         node.meter.iter().for_each(RequestMetrics::set_joined);
         let version = env!("CARGO_PKG_VERSION");
         tracing::info!(target: "klog::broker", node = node.id().get(), address = %server.address(), %version, "node started");
         Ok(server)
     }
 
-    fn connect_peers(&mut self, listener: Option<TcpListener>) {
+    fn connect_peers(&mut self, listener: Option<Acceptor>) {
         let node = self.node.clone();
         self.spawn("failure detection", quorum::forward_reachability(node.quorum.clone(), node.peers.clone()).boxed());
         let (notices, voters) = (node.partitions.shared_notices(), wiring::initial_voters(&node));

@@ -1,18 +1,51 @@
 //! Binds the listeners and works out the addresses to advertise for them.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::fd::{AsRawFd as _, RawFd};
 
 use nix::sys::socket::listen;
-use tokio::net::{TcpListener, lookup_host};
+use tokio::net::lookup_host;
 
 use crate::broker::config::listeners::ListenerConfig;
 use crate::broker::config::{Advertised, ServerConfig};
 use crate::broker::drivers::quorum::BrokerEndpoints;
 use crate::broker::error::StartError;
-use crate::os::{accept_unpaced, inherited_listener, sys};
+use crate::os::{Acceptor, accept_unpaced, bind_ipv6_loopback, bind_listener, inherited_listener, sys};
 use crate::types::{CollectMap as _, OrderBy as _};
+
+/// The bound listeners of a node.
+pub struct Sockets {
+    /// In the order of [`ServerConfig::listeners`].
+    pub clients: Vec<Acceptor>,
+    pub internal: Option<Acceptor>,
+    pub http: Option<Acceptor>,
+}
+
+impl Sockets {
+    /// Binds all listeners. In `config`, the bound addresses replace `fd:N` and an advertised port of 0.
+    pub async fn bind(config: &mut ServerConfig) -> Result<Sockets, StartError> {
+        let mut binder = Binder::default();
+        let mut clients = vec![binder.bind_client(&mut config.listen, &mut config.advertise).await?];
+        for more in &mut config.more_listeners {
+            clients.push(binder.bind_client(&mut more.listen, &mut more.advertise).await?);
+        }
+        let internal = match &config.cluster {
+            Some(cluster) => Some(binder.bind(&cluster.internal_listen).await?),
+            None => None,
+        };
+        let http = match &config.http {
+            Some(address_spec) => Some(binder.bind(address_spec).await?),
+            None => None,
+        };
+        // The sockets on `[::1]` come last, so that a listener which names that address gets it.
+        Ok(Sockets {
+            clients: clients.into_iter().map(|bound| binder.with_ipv6_loopback(bound)).collect::<Result<_, _>>()?,
+            internal: internal.map(|bound| binder.with_ipv6_loopback(bound)).transpose()?,
+            http: http.map(|bound| binder.with_ipv6_loopback(bound)).transpose()?,
+        })
+    }
+}
 
 /// Returns the addresses that this node registers with the controller. A standalone node registers only a configured address. Without one,
 /// it advertises the address that each client connected to.
@@ -40,36 +73,84 @@ pub fn reachable(config: &ServerConfig, addresses: &[SocketAddr], internal: Opti
     }
 }
 
-/// Binds `host:port`, or takes over the inherited socket `fd:N`. `owned` lists the descriptors that are already in use, and gets the new
-/// one.
-pub async fn bind(address_spec: &str, owned: &mut Vec<RawFd>) -> Result<(TcpListener, SocketAddr), StartError> {
-    let listen_error = |error| StartError::Listen { address: address_spec.to_owned(), error };
-    let listener = match address_spec.strip_prefix("fd:") {
-        None => bind_named(address_spec).await,
-        Some(number) => {
-            let number = number.parse().ok().filter(|number| !owned.contains(number));
-            let number =
-                number.ok_or_else(|| io::Error::other("fd:N must name an inherited socket, and each socket can be used only once"));
-            number.and_then(inherited_listener).and_then(TcpListener::from_std)
+/// The socket at a listener's configured address.
+struct Bound {
+    socket: TcpListener,
+    address: SocketAddr,
+}
+
+/// Remembers the descriptors and addresses of the listeners that it has bound.
+#[derive(Default)]
+struct Binder {
+    descriptors: Vec<RawFd>,
+    addresses: Vec<SocketAddr>,
+}
+
+impl Binder {
+    async fn bind_client(&mut self, address_spec: &mut String, advertise: &mut Option<Advertised>) -> Result<Bound, StartError> {
+        let bound = self.bind(address_spec).await?;
+        if let Some(advertised) = advertise.as_mut().filter(|advertised| advertised.port == 0) {
+            advertised.port = bound.address.port();
         }
-    };
-    let listener = listener.map_err(listen_error)?;
-    // The default backlog is 128, and a client that overflows it retries only after a second. The kernel caps this value at `somaxconn`.
-    listen(&listener, sys::BACKLOG_MAX).map_err(|error| listen_error(error.into()))?;
-    owned.push(listener.as_raw_fd());
-    let address = listener.local_addr().map_err(listen_error)?;
-    // Loopback has no congestion, so it needs no pacing. On a network, the operator's choice applies. A failure only costs speed.
-    if address.ip().to_canonical().is_loopback() {
-        let _ = accept_unpaced(&listener);
+        // The `listeners` config must report an address, not a descriptor.
+        if address_spec.starts_with("fd:") {
+            *address_spec = bound.address.to_string();
+        }
+        Ok(bound)
     }
-    Ok((listener, address))
+
+    /// Binds `host:port`, or takes over the inherited socket `fd:N`.
+    async fn bind(&mut self, address_spec: &str) -> Result<Bound, StartError> {
+        let listen_error = |error| StartError::Listen { address: address_spec.to_owned(), error };
+        let socket = match address_spec.strip_prefix("fd:") {
+            None => bind_named(address_spec).await,
+            Some(number) => {
+                let number = number.parse().ok().filter(|number| !self.descriptors.contains(number));
+                let number =
+                    number.ok_or_else(|| io::Error::other("fd:N must name an inherited socket, and each socket can be used only once"));
+                number.and_then(inherited_listener)
+            }
+        };
+        let socket = socket.map_err(listen_error)?;
+        let address = socket.local_addr().map_err(listen_error)?;
+        tune(&socket).map_err(listen_error)?;
+        self.descriptors.push(socket.as_raw_fd());
+        self.addresses.push(address);
+        Ok(Bound { socket, address })
+    }
+
+    /// Also serves `[::1]` if the listener serves `localhost`, or warns that the port is in use there.
+    fn with_ipv6_loopback(&self, Bound { socket, address }: Bound) -> Result<Acceptor, StartError> {
+        let listen_error = |error| StartError::Listen { address: address.to_string(), error };
+        let ipv6_loopback = match bind_ipv6_loopback(address, &self.addresses) {
+            Ok(ipv6_loopback) => ipv6_loopback,
+            Err(in_use) => {
+                tracing::warn!(target: "klog::broker", "{in_use}");
+                None
+            }
+        };
+        if let Some(socket) = &ipv6_loopback {
+            tune(socket).map_err(listen_error)?;
+        }
+        Acceptor::new(socket, ipv6_loopback).map_err(listen_error)
+    }
+}
+
+fn tune(socket: &TcpListener) -> io::Result<()> {
+    // The default backlog is 128, and a client that overflows it retries only after a second. The kernel caps this value at `somaxconn`.
+    listen(socket, sys::BACKLOG_MAX)?;
+    // Loopback has no congestion, so it needs no pacing. On a network, the operator's choice applies. A failure only costs speed.
+    if socket.local_addr()?.ip().to_canonical().is_loopback() {
+        let _ = accept_unpaced(socket);
+    }
+    Ok(())
 }
 
 /// Binds a host name, preferring IPv4 as Kafka does. If `localhost` resolved to `::1`, clients of 127.0.0.1 could not connect.
 async fn bind_named(address_spec: &str) -> io::Result<TcpListener> {
     let mut addresses: Vec<SocketAddr> = lookup_host(address_spec).await?.collect();
     addresses.order_by_key(SocketAddr::is_ipv6);
-    TcpListener::bind(&addresses[..]).await
+    bind_listener(&addresses[..])
 }
 
 /// Splits `host:port`, and removes the brackets of an IPv6 address.
@@ -97,7 +178,9 @@ mod tests {
 
     #[tokio::test]
     async fn loopback_connections_are_not_paced() {
-        let (listener, address) = bind("127.0.0.1:0", &mut Vec::new()).await.expect("listens");
+        let mut config = ServerConfig { listen: "127.0.0.1:0".to_owned(), ..ServerConfig::default() };
+        let mut listener = Sockets::bind(&mut config).await.expect("listens").clients.remove(0);
+        let address = listener.address();
         let _client = std::net::TcpStream::connect(address).expect("connects");
         let (accepted, _) = listener.accept().await.expect("accepts");
         let algorithm = getsockopt(&accepted, TcpCongestion).expect("says which");

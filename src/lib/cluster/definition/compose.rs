@@ -118,7 +118,7 @@ impl Home {
             let nodes = spawn::running_nodes_of(self.folder()).into_iter().map(|(pid, _)| pid);
             nodes.chain(self.services().into_iter().filter_map(|status| status.pid))
         };
-        match ports::take(HOST, port) {
+        match self.take_port(HOST, port) {
             Ok(_) => Ok(()),
             Err(PortError::Taken { .. }) if holders().any(|pid| ports::listening_ports_of(pid).contains(&port)) => Ok(()),
             Err(PortError::Taken { holder }) => Err(ClusterError::PortTaken { port, what: what.to_owned(), holder }),

@@ -78,7 +78,7 @@ fn close_clients(process: &Process, client_ports: &[u16]) -> io::Result<()> {
             return Ok(());
         }
         let socket = TcpStream::from(sys::borrow_descriptor(&handle, descriptor)?);
-        // Listeners have the lowest descriptors and close first, so no client can reconnect. Non-IP sockets fail `local_addr`.
+        // Closing a listener also resets the clients that have just reconnected to it. Non-IP sockets fail `local_addr`.
         if socket.local_addr().is_ok_and(|local| client_ports.contains(&local.port())) {
             let is_listener = sys::is_listening(&socket) == Ok(true);
             // The client may have closed the connection already.

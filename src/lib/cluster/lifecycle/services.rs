@@ -20,6 +20,7 @@ use crate::cluster::system::ports::{self, HOST};
 use crate::cluster::system::process::{self, Process};
 use crate::cluster::system::spawn;
 use crate::cluster::{Cluster, ClusterError, ClusterState, DesiredState, Home, State};
+use crate::os::is_ipv6_loopback_in_use;
 
 const POLL_EVERY: Duration = Duration::from_millis(2);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -142,6 +143,11 @@ impl Home {
         Some(format!("http://{}:{}{path}", host.unwrap_or(&local.to_string()), address.port()))
     }
 
+    /// Returns the port of each service at its last start.
+    pub(super) fn service_ports(&self) -> impl Iterator<Item = u16> {
+        Service::ALL.into_iter().filter_map(|service| self.record(service)).map(|record| record.address.port())
+    }
+
     fn inode(&self) -> u64 {
         self.folder().metadata().map_or(0, |metadata| metadata.ino())
     }
@@ -245,14 +251,16 @@ impl Cluster {
         let own_ports: Vec<u16> = running.map(|record| record.address.port()).collect();
         for (service, port) in &self.state.options.services {
             if let Some(port) = port.filter(|port| !own_ports.contains(port))
-                && ports::take(self.service_address(*service).ip(), port).is_err()
+                && self.home.take_port(self.service_address(*service).ip(), port).is_err()
             {
-                return Err(self
-                    .state
-                    .invalid(&format!("port {port} is in use or not permitted; choose another with --with {service}:PORT")));
+                return Err(self.service_port_error(*service, port));
             }
         }
         Ok(())
+    }
+
+    fn service_port_error(&self, service: Service, port: u16) -> ClusterError {
+        self.state.invalid(&format!("port {port} is in use or not permitted; choose another with --with {service}:PORT"))
     }
 
     async fn start_service(&self, service: Service, program: &Path, undo: &mut StartGuard) -> Result<(), ClusterError> {
@@ -268,6 +276,10 @@ impl Cluster {
             self.stop_services(&[service]).await;
         }
         let (mut address, out, log_from) = (self.service_address(service), format!("{service}.out"), spawn::log_len(&log));
+        // The service itself would only warn.
+        if is_ipv6_loopback_in_use(address) && !self.home.has_had_port(address.port()) {
+            return Err(self.service_port_error(service, address.port()));
+        }
         let flags = ["--listen", &address.to_string()];
         let mut args: Vec<OsString> = ["klog"].iter().chain(service.spec().subcommand).chain(&flags).map(OsString::from).collect();
         args.extend(self.state.launcher_flags().map(OsString::from));

@@ -233,6 +233,21 @@ pub async fn create_topics(home: &Home, state: &ClusterState, topics: &[Topic]) 
     created.map_err(|failure| ClusterError::NoTopics { reason: format!("node {}: {}", running.id(), failure.reason) })
 }
 
+impl Home {
+    /// Binds a port that cannot be replaced. Another program on `[::1]` makes it busy only if the port is new to the cluster.
+    pub(in crate::cluster) fn take_port(&self, ip: IpAddr, port: u16) -> Result<BoundPort, PortError> {
+        if self.has_had_port(port) { ports::take_again(ip, port) } else { ports::take(ip, port) }
+    }
+
+    /// Returns whether the saved state gives `port` to a node or a service.
+    pub(super) fn has_had_port(&self, port: u16) -> bool {
+        let Ok(Some(saved)) = self.read() else { return false };
+        let of_nodes = saved.nodes.iter().flat_map(|node| [node.port, node.internal_port]);
+        let published = saved.options.compose.iter().flat_map(|project| &project.listeners).map(|listener| listener.port);
+        of_nodes.chain(published).chain(self.service_ports()).any(|own| own == port)
+    }
+}
+
 /// A node's id and its sockets, in the order of their descriptors.
 type Sockets = (BrokerId, Vec<BoundPort>);
 
@@ -254,17 +269,18 @@ async fn bind_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> 
         if !node.data.starts_with(home.folder()) && is_foreign(&node.data) {
             return Err(ClusterError::DataForeign { id: *id, data: node.data.clone() });
         }
-        let clients = bind_port(HOST, node.port, all_down && !node.port_fixed, &reserved, &format!("client listener of node {id}"))?;
-        let nodes = bind_port(HOST, node.internal_port, all_down, &reserved, &format!("inter-broker listener of node {id}"))?;
+        let clients = bind_port(home, HOST, node.port, all_down && !node.port_fixed, &reserved, &format!("client listener of node {id}"))?;
+        let nodes = bind_port(home, HOST, node.internal_port, all_down, &reserved, &format!("inter-broker listener of node {id}"))?;
         (node.port, node.internal_port) = (clients.port, nodes.port);
         let usual = node.port.checked_add(EXPOSED_PORT_OFFSET).filter(|_| node.port_fixed);
         let port = if all_down { usual.or(node.exposed_port) } else { node.exposed_port.or(usual) }.unwrap_or(0);
-        let exposed = exposed_ip.map(|ip| bind_port(ip, port, true, &reserved, &format!("exposed listener of node {id}"))).transpose()?;
+        let exposed =
+            exposed_ip.map(|ip| bind_port(home, ip, port, true, &reserved, &format!("exposed listener of node {id}"))).transpose()?;
         node.exposed_port = exposed.as_ref().map(|exposed| exposed.port);
         let mut sockets: Vec<BoundPort> = [clients, nodes].into_iter().chain(exposed).collect();
         for listener in state.options.compose.iter_mut().flat_map(|project| project.listeners_mut(*id)) {
             let what = format!("listener {} of node {id}", listener.name);
-            let socket = bind_port(HOST, listener.port, all_down && !listener.port_fixed, &reserved, &what)?;
+            let socket = bind_port(home, HOST, listener.port, all_down && !listener.port_fixed, &reserved, &what)?;
             listener.port = socket.port;
             sockets.push(socket);
         }
@@ -274,7 +290,7 @@ async fn bind_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> 
     // ports are 0. Each socket is held until all ports are chosen, so that no port is chosen twice.
     let mut held = Vec::new();
     for node in state.nodes.iter_mut().filter(|node| node.internal_port == 0) {
-        let later = bind_port(HOST, 0, false, &reserved, &format!("inter-broker listener of node {}", node.id()))?;
+        let later = bind_port(home, HOST, 0, false, &reserved, &format!("inter-broker listener of node {}", node.id()))?;
         node.internal_port = later.port;
         held.push(later);
     }
@@ -285,13 +301,21 @@ async fn bind_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> 
 }
 
 /// Binds `port`, or any free port if it is 0. `listener` names the listener in errors.
-fn bind_port(ip: IpAddr, port: u16, allow_other_port: bool, reserved: &BTreeSet<u16>, listener: &str) -> Result<BoundPort, ClusterError> {
+fn bind_port(
+    home: &Home,
+    ip: IpAddr,
+    port: u16,
+    allow_other_port: bool,
+    reserved: &BTreeSet<u16>,
+    listener: &str,
+) -> Result<BoundPort, ClusterError> {
     let taken = match port {
         0 => ports::take_free(ip, reserved),
-        port => match ports::take(ip, port) {
-            Err(PortError::Taken { .. }) if allow_other_port => ports::take_free(ip, reserved),
+        port if allow_other_port => match ports::take(ip, port) {
+            Err(PortError::Taken { .. }) => ports::take_free(ip, reserved),
             taken => taken,
         },
+        port => home.take_port(ip, port),
     };
     taken.map_err(|error| match error {
         PortError::Taken { holder } => ClusterError::PortTaken { port, what: listener.to_owned(), holder },

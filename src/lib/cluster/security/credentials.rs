@@ -81,7 +81,7 @@ fn certificates(ca_key: KeyPair, options: &Options) -> Result<(String, String), 
     let mut ca = params("klog local cluster CA", Vec::new(), CA_YEARS)?;
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     ca.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let hosts = ["localhost".to_owned(), HOST.to_string()].into_iter().chain(options.expose.clone()).collect();
+    let hosts = ["localhost".to_owned(), HOST.to_string(), "::1".to_owned()].into_iter().chain(options.expose.clone()).collect();
     let mut broker = params("klog broker", hosts, BROKER_YEARS)?;
     broker.use_authority_key_identifier_extension = true;
     broker.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -25,6 +25,7 @@ use crate::client::{ClientError, Password, SecurityConfig};
 use crate::cluster::monitor::probe;
 use crate::cluster::store::home::io_error_at;
 use crate::cluster::{Cluster, ClusterError, Home, State};
+use crate::os::Acceptor;
 
 pub const ISSUER: &str = "klog-local-cluster";
 pub const AUDIENCE: &str = "kafka";
@@ -61,6 +62,12 @@ impl TokenIssuer {
 
     /// Serves POST requests to any path until the listener fails.
     pub async fn serve(self, listener: TcpListener) -> io::Result<()> {
+        self.serve_from(Acceptor::new(listener.into_std()?, None)?).await
+    }
+
+    /// Like [`TokenIssuer::serve`], for a listener that may have a second socket.
+    #[doc(hidden)]
+    pub async fn serve_from(self, mut listener: Acceptor) -> io::Result<()> {
         let (issuer, mut connections) = (Arc::new(self), JoinSet::new());
         loop {
             if connections.len() == CONNECTIONS_MAX {

@@ -1,6 +1,7 @@
 //! Allocates ports for nodes, and finds the process that holds a port.
 //!
 //! A port is reserved by binding it and passing the socket to the node, so no other process can take it in between.
+//! The node binds the same port on `[::1]` by itself. That address is only checked here, so the node warns if it loses a race for it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,6 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::process::{self, Process};
 use crate::os::sys::{self, port_holder};
+use crate::os::{bind_listener, is_ipv6_loopback_in_use};
 
 /// The address that local clusters listen on.
 pub const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -43,13 +45,25 @@ pub enum PortError {
     Io(io::Error),
 }
 
-/// Binds the given port.
+impl PortError {
+    fn taken(port: u16) -> PortError {
+        PortError::Taken { holder: port_holder(port).map(process::describe) }
+    }
+}
+
+/// Binds the given port, unless it is in use at `ip` or on `[::1]`.
 pub fn take(ip: IpAddr, port: u16) -> Result<BoundPort, PortError> {
+    if is_ipv6_loopback_in_use((ip, port).into()) {
+        return Err(PortError::taken(port));
+    }
+    take_again(ip, port)
+}
+
+/// Binds a port that the cluster has had before, even if it is in use on `[::1]`. The cluster's clients still need it at `ip`.
+pub fn take_again(ip: IpAddr, port: u16) -> Result<BoundPort, PortError> {
     match bind(ip, port) {
         Ok(bound) => Ok(bound),
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-            Err(PortError::Taken { holder: port_holder(port).map(process::describe) })
-        }
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(PortError::taken(port)),
         Err(error) => Err(PortError::Io(error)),
     }
 }
@@ -63,6 +77,9 @@ pub fn take(ip: IpAddr, port: u16) -> Result<BoundPort, PortError> {
 /// therefore tried last, in case its node is briefly down.
 pub fn take_free(ip: IpAddr, reserved: &BTreeSet<u16>) -> Result<BoundPort, PortError> {
     for port in candidates().filter(|port| !reserved.contains(port)) {
+        if is_ipv6_loopback_in_use((ip, port).into()) {
+            continue;
+        }
         match bind(ip, port) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => (),
             bound => return bound.map_err(PortError::Io),
@@ -94,8 +111,7 @@ fn search_offsets(since: Duration, width: u16) -> impl Iterator<Item = u16> {
 }
 
 fn bind(ip: IpAddr, port: u16) -> io::Result<BoundPort> {
-    // The standard library sets SO_REUSEADDR, so connections in TIME_WAIT from the previous process do not block the port.
-    let listener = TcpListener::bind((ip, port))?;
+    let listener = bind_listener((ip, port))?;
     let port = listener.local_addr()?.port();
     Ok(BoundPort { fd: rustix::io::fcntl_dupfd_cloexec(&listener, DESCRIPTOR_MIN)?, port })
 }

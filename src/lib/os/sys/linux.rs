@@ -17,6 +17,8 @@ use rustix::event::PollFlags;
 
 use super::{MemoryUse, ProcessState};
 
+/// Whether `SO_REUSEADDR` lets one socket listen on a specific address and another on the wildcard address, with the same port.
+pub const ALLOWS_OVERLAPPING_LISTENERS: bool = false;
 /// The longest queue of connections that a listener may have.
 pub const BACKLOG_MAX: Backlog = Backlog::MAXALLOWABLE;
 /// The source of [`boot_id`], for error messages.

@@ -19,6 +19,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::{MemoryUse, ProcessState};
 
+pub const ALLOWS_OVERLAPPING_LISTENERS: bool = true;
 pub const BACKLOG_MAX: Backlog = Backlog::MAXCONN;
 pub const BOOT_ID_SOURCE: &str = "sysctl kern.bootsessionuuid";
 pub const DAMAGE_ERRNO: c_int = libc::EDEVERR;

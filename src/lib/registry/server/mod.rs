@@ -22,7 +22,6 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use self::auth::Authenticator;
@@ -30,6 +29,7 @@ use self::routes::AccessPolicy;
 use self::store::Store;
 use crate::client::{Acks, Client, ClientConfig, ClientError, ConnectOptions, ErrorCode, Isolation, NewTopic, OffsetReset, Password};
 use crate::http::ServerTls;
+use crate::os::Acceptor;
 use crate::types::{CollectMap as _, Offset, TopicName};
 
 /// Keeps one attempt short enough for a write to be retried within its own timeout.
@@ -131,8 +131,8 @@ impl RegistryServer {
     }
 
     /// Serves the API until `stop` completes.
-    pub fn serve(self, listener: TcpListener, stop: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
-        let is_loopback = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
+    pub fn serve(self, listener: Acceptor, stop: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
+        let is_loopback = listener.address().ip().is_loopback();
         Box::pin(async move {
             crate::http::serve(listener, self.tls, routes::router(self.store, self.policy, is_loopback), stop).await;
             drop(self.reader);

@@ -4,10 +4,11 @@ use std::io::{self, Write as _};
 
 use anyhow::Context as _;
 use klog::cluster::TokenIssuer;
+use klog::os::bind_listener;
 use serde_json::json;
-use tokio::net::TcpListener;
 
 use super::{ClusterArgs, runtime};
+use crate::cmd::listen;
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 
@@ -34,10 +35,11 @@ fn run(args: IssuerArgs, ctx: &Context) -> anyhow::Result<()> {
     let (out, address) = (ctx.out, args.listen.as_str());
     let issuer = TokenIssuer::new(&args.cluster.home(ctx)?)?;
     runtime()?.block_on(async {
-        let listener = TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
-        let url = format!("http://{}/token", listener.local_addr()?);
+        let listener = bind_listener(address).with_context(|| format!("cannot listen on {address}"))?;
+        let listener = listen::with_ipv6_loopback(listener, out)?;
+        let url = format!("http://{}/token", listener.address());
         if out.json { out.print_json(&json!({ "url": url })) } else { out.line(url) }?;
         io::stdout().flush()?;
-        Ok(issuer.serve(listener).await?)
+        Ok(issuer.serve_from(listener).await?)
     })
 }

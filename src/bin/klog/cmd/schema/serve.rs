@@ -1,11 +1,12 @@
 //! Runs a schema registry, alone (`klog schema serve`) or inside a broker (`klog serve --registry-listen`).
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::num::NonZeroU8;
 use std::time::Duration;
 
 use klog::broker::ServerConfig;
 use klog::client::Password;
+use klog::os::{Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener};
 use klog::registry::{RegistryServer, RegistryServerConfig, ServerTls};
 use klog::toolkit::listeners::parse_listen_address;
 use klog::types::TopicName;
@@ -14,7 +15,7 @@ use tokio::runtime::Builder;
 use tracing::Level;
 
 use crate::args;
-use crate::cmd::https;
+use crate::cmd::{https, listen};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
@@ -104,12 +105,13 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     let runtime = signals::runtime(&mut Builder::new_current_thread())?;
     let outcome = runtime.block_on(async {
         let mut signals = klog::cluster::ShutdownSignals::new()?;
+        let listener = listen::with_ipv6_loopback(listener, out)?;
         let server = tokio::select! {
             loaded = RegistryServer::load(config) => loaded?,
             _ = signals.next() => return Ok(()),
         };
         if out.json { out.print_json(&json!({ "url": url })) } else { out.line(url) }?;
-        server.serve(listener.try_into()?, Box::pin(async { _ = signals.next().await })).await;
+        server.serve(listener, Box::pin(async { _ = signals.next().await })).await;
         Ok(())
     });
     runtime.shutdown_background();
@@ -124,7 +126,7 @@ pub struct EmbeddedRegistryArgs {
     /// It connects to the first listener, as the --first-user if that requires SASL. -b and -X choose another listener, user or CA. See
     /// 'klog schema serve --help'.
     #[arg(long, value_name = "HOST:PORT")]
-    registry_listen: Option<String>,
+    pub registry_listen: Option<String>,
     /// Apply the ACLs to the registry's clients
     #[arg(long)]
     registry_authorize: bool,
@@ -143,6 +145,9 @@ pub struct EmbeddedRegistryArgs {
 pub struct EmbeddedRegistry {
     pub url: String,
     listener: TcpListener,
+    ipv6_loopback: Option<TcpListener>,
+    /// Whether the broker's first listener is configured with an IPv4 address, which its certificate may name.
+    is_broker_ipv4: bool,
     config: RegistryServerConfig,
 }
 
@@ -169,13 +174,23 @@ impl EmbeddedRegistry {
         config.replicas = broker.cluster.as_ref().filter(|cluster| cluster.voters.len() >= 3).map(|_| 3);
         config.start_timeout = Duration::MAX;
         let listener = bind("--registry-listen", address)?;
-        Ok(Some(EmbeddedRegistry { url: url(&config, listener.local_addr()?), listener, config }))
+        let url = url(&config, listener.local_addr()?);
+        let is_broker_ipv4 = broker.listen.parse::<SocketAddrV4>().is_ok();
+        Ok(Some(EmbeddedRegistry { url, listener, ipv6_loopback: None, is_broker_ipv4, config }))
+    }
+
+    /// Also serves `[::1]` if the registry serves `localhost`, unless one of the broker's `configured` listeners does so on that port.
+    pub fn add_ipv6_loopback(&mut self, configured: &[SocketAddr]) -> Result<(), Ipv6LoopbackInUse> {
+        if let Ok(address) = self.listener.local_addr() {
+            self.ipv6_loopback = bind_ipv6_loopback(address, configured)?;
+        }
+        Ok(())
     }
 
     /// Serves until `stop` completes, or fails to start. `broker` is the address of the first listener.
     pub async fn run(mut self, mut broker: SocketAddr, stop: impl Future<Output = ()> + Send) -> anyhow::Result<()> {
         if broker.ip().is_unspecified() {
-            broker.set_ip(if broker.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+            broker.set_ip(if broker.is_ipv4() || self.is_broker_ipv4 { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
         }
         if self.config.client.bootstrap_servers.is_empty() {
             self.config.client.bootstrap_servers.push(broker.to_string());
@@ -185,7 +200,7 @@ impl EmbeddedRegistry {
             loaded = RegistryServer::load(self.config) => loaded?,
             () = &mut stop => return Ok(()),
         };
-        server.serve(self.listener.try_into()?, stop).await;
+        server.serve(Acceptor::new(self.listener, self.ipv6_loopback)?, stop).await;
         Ok(())
     }
 }
@@ -254,8 +269,7 @@ fn url(config: &RegistryServerConfig, address: SocketAddr) -> String {
 
 fn bind(flag: &str, address: &str) -> Result<TcpListener, Failure> {
     let address = parse_listen_address(address).map_err(|reason| Failure::usage(format!("{flag}: {reason}")))?;
-    let bound = TcpListener::bind(&address).and_then(|listener| listener.set_nonblocking(true).map(|()| listener));
-    bound.map_err(|error| {
+    bind_listener(&address).map_err(|error| {
         Failure::failed("io", format!("cannot listen on {address}: {error}")).hint(format!("choose another address with {flag}"))
     })
 }

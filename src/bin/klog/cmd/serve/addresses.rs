@@ -1,5 +1,7 @@
 //! Derives the addresses that a configuration leaves out, from ZooKeeper-era keys and the defaults of container images.
 
+use std::net::{Ipv4Addr, SocketAddr};
+
 use klog::broker::{Advertised, ServerConfig};
 use klog::config::items_of;
 use klog::toolkit::listeners::{parse_advertised_address, parse_listen_address, wildcard_host};
@@ -70,6 +72,33 @@ pub fn apply_container_defaults(config: &mut ServerConfig, flags: &mut ClusterFl
     let voter = voters.and_then(|voters| voters.get(&config.node_id).or(voters.values().next()));
     if let Some((_, port)) = voter.and_then(|address| address.rsplit_once(':')) {
         flags.internal_listen.get_or_insert_with(|| format!("{}:{port}", wildcard_host()));
+    }
+}
+
+/// Returns the addresses of all listeners that are configured by IP address.
+pub fn configured(config: &ServerConfig, registry: Option<&str>) -> Vec<SocketAddr> {
+    let clients = config.listeners();
+    let internal = config.cluster.as_ref().map(|cluster| cluster.internal_listen.as_str());
+    let all = clients.iter().map(|listener| listener.listen.as_str()).chain(internal).chain(config.http.as_deref()).chain(registry);
+    all.filter_map(|address| address.parse().ok()).collect()
+}
+
+/// Applies [`widen`] to each listener of the broker.
+pub fn widen_all(config: &mut ServerConfig, configured: &[SocketAddr]) {
+    let more = config.more_listeners.iter_mut().map(|more| &mut more.listen);
+    let internal = config.cluster.as_mut().map(|cluster| &mut cluster.internal_listen);
+    for address in [&mut config.listen].into_iter().chain(more).chain(internal).chain(&mut config.http) {
+        widen(address, configured);
+    }
+}
+
+/// With `--env`, 0.0.0.0 serves IPv6 too, as in Kafka, unless one of the `configured` listeners has that port on an IPv6 address.
+pub fn widen(address: &mut String, configured: &[SocketAddr]) {
+    let Ok(parsed) = address.parse::<SocketAddr>() else { return };
+    let port = parsed.port();
+    let is_shared = port != 0 && configured.iter().any(|other| other.is_ipv6() && other.port() == port);
+    if parsed.ip() == Ipv4Addr::UNSPECIFIED && !is_shared {
+        *address = format!("{}:{port}", wildcard_host());
     }
 }
 

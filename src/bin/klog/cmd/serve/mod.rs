@@ -33,13 +33,25 @@ use logging::Log;
 /// The threads besides the workers: two for the quorum, and one each for the waker, the disk and the log.
 const EXTRA_THREADS_MIN: usize = 5;
 
-fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
+fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(path) = &ctx.connection.file {
         return Err(Failure::usage("-F is for client properties").hint(format!("use '-c {path}' to load a broker config file")).into());
     }
     let filter = logging::filter(args.log_level.as_deref(), ctx.out)?;
-    let (config, warnings) = server_config::load(&args, &Environment::new(std::env::vars_os()))?;
-    let registry = EmbeddedRegistry::prepare(&args.registry, ctx, &config)?;
+    let (mut config, mut warnings) = server_config::load(&args, &Environment::new(std::env::vars_os()))?;
+    let configured = addresses::configured(&config, args.registry.registry_listen.as_deref());
+    if let Some(address) = args.registry.registry_listen.as_mut().filter(|_| args.env) {
+        addresses::widen(address, &configured);
+    }
+    let mut registry = EmbeddedRegistry::prepare(&args.registry, ctx, &config)?;
+    if let Some(registry) = &mut registry
+        && let Err(in_use) = registry.add_ipv6_loopback(&configured)
+    {
+        warnings.push(in_use.to_string());
+    }
+    if args.env {
+        addresses::widen_all(&mut config, &configured);
+    }
     // Each connection and segment needs a descriptor, and the usual soft limit is low.
     klog::os::sys::raise_descriptor_limit();
     // With a handler, a write past `ulimit -f` fails as on a full disk instead of killing the process.

@@ -15,7 +15,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
@@ -25,6 +25,7 @@ use crate::broker::storage::disk::DiskState;
 use crate::broker::storage::partition::PartitionSet;
 use crate::controller::{Broker, ClusterImage};
 use crate::log::{Log, RepairStage};
+use crate::os::Acceptor;
 use crate::types::limits;
 
 use super::pending::{PendingConnection, PendingConnections};
@@ -44,7 +45,7 @@ struct Endpoints {
 }
 
 /// Serves HTTP until dropped.
-pub async fn serve(listener: TcpListener, node: Arc<Node>) {
+pub async fn serve(mut listener: Acceptor, node: Arc<Node>) {
     let supervisor = node.tasks.supervisor().clone();
     let scrapes = Arc::new(Semaphore::new(limits::MONITOR_CALLS_MAX));
     let endpoints = Arc::new(Endpoints { node, scrapes, has_caught_up: AtomicBool::new(false) });
