@@ -8,10 +8,16 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use klog::log::DataFolder;
+use rustix::process::geteuid;
 
 use crate::sandbox::Sandbox;
 
 const NOBODY: u32 = 65534;
+
+/// Makes another user the owner of `path`, and returns whether that worked. The tests may themselves run as [`NOBODY`].
+fn give_away(path: &Path) -> bool {
+    geteuid().is_root() && chown(path, Some(NOBODY), None).is_ok()
+}
 
 fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().mode() & 0o777
@@ -34,7 +40,7 @@ fn data_dir_that_another_user_could_have_planted_is_rejected() {
     let shared = tempfile::tempdir().unwrap();
     let planted = shared.path().join("logs");
     fs::create_dir(&planted).unwrap();
-    if chown(&planted, Some(NOBODY), None).is_err() {
+    if !give_away(&planted) {
         return crate::support::skip("root");
     }
     drop(DataFolder::open(&planted).expect("the owner is trusted if the parent is not world-writable"));
@@ -60,6 +66,9 @@ fn password_is_never_written_to_a_preexisting_file() {
 
 #[test]
 fn process_of_another_user_is_not_mistaken_for_a_node() {
+    if !geteuid().is_root() {
+        return crate::support::skip("root");
+    }
     let sandbox = Sandbox::new();
     let (home, secret) = (sandbox.clusters().join("dev"), "0123456789abcdef".repeat(4));
     // Fake a node with a shell that runs a script named `serve`.
@@ -82,7 +91,7 @@ fn process_of_another_user_is_not_mistaken_for_a_node() {
 fn cluster_dir_that_another_user_could_have_planted_is_rejected() {
     let sandbox = Sandbox::new();
     fs::create_dir_all(sandbox.clusters().join("dev")).unwrap();
-    if chown(sandbox.path("klog"), Some(NOBODY), None).is_err() {
+    if !give_away(&sandbox.path("klog")) {
         return crate::support::skip("root");
     }
     fs::set_permissions(sandbox.path(""), Permissions::from_mode(0o1777)).unwrap();
@@ -101,7 +110,7 @@ fn root_leaves_no_root_owned_files_in_a_user_directory() {
     let (partition, config) = (sandbox.path("data/t-0"), sandbox.path("config/klog"));
     for dir in [&partition, &config] {
         fs::create_dir_all(dir).unwrap();
-        if chown(dir, Some(NOBODY), None).is_err() {
+        if !give_away(dir) {
             return crate::support::skip("root");
         }
     }
