@@ -1,5 +1,8 @@
 //! Clusters of `klog serve` processes whose voters are restored, added, removed and replaced, and whose brokers run out of memory.
 
+mod founder;
+mod stale_entry;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -24,6 +27,8 @@ struct Cluster {
     ports: BTreeMap<i32, [Port; 2]>,
     running: BTreeMap<i32, Child>,
     peers: Vec<i32>,
+    /// The inter-broker addresses of peers that another `Cluster` runs.
+    remote_peers: BTreeMap<i32, String>,
     configs: Vec<&'static str>,
     memory_mib: BTreeMap<i32, usize>,
 }
@@ -35,6 +40,7 @@ impl Cluster {
             ports: (1..=5).map(|node| (node, [Port::free(), Port::free()])).collect(),
             running: BTreeMap::new(),
             peers: peers.to_vec(),
+            remote_peers: BTreeMap::new(),
             configs: [&[LONG_SESSION, "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2"], configs].concat(),
             memory_mib: BTreeMap::new(),
         }
@@ -57,7 +63,8 @@ impl Cluster {
 
     fn spawn(&mut self, node: i32) {
         let address = |node: i32, kind: usize| self.ports[&node][kind].address().to_string();
-        let peers: Vec<String> = self.peers.iter().map(|peer| format!("{peer}@{}", address(*peer, 1))).collect();
+        let peer_address = |peer: i32| self.remote_peers.get(&peer).cloned().unwrap_or_else(|| address(peer, 1));
+        let peers: Vec<String> = self.peers.iter().map(|peer| format!("{peer}@{}", peer_address(*peer))).collect();
         let limit = self.memory_mib.get(&node).map_or(String::new(), |mib| format!("ulimit -d {}; ", mib << 10));
         let log = File::create(self.data(node).with_extension("log")).unwrap();
         let mut command = Command::new("sh");
@@ -147,6 +154,14 @@ impl Cluster {
             self.klog(&format!("acl add {operation} --topic filler {}", users.join(" "))).assert_success();
         }
         self.klog("topic create filler -r 1").assert_success();
+    }
+
+    /// Waits until a running node has logged `text`.
+    fn await_log(&mut self, node: i32, text: &str) {
+        until(text, TEST_TIMEOUT, || {
+            assert!(self.running.get_mut(&node).unwrap().try_wait().unwrap().is_none(), "node {node} exited");
+            self.log(node).contains(text).then_some(())
+        });
     }
 
     /// The names in a data directory that start with `prefix`.

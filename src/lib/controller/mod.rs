@@ -31,6 +31,7 @@ mod reassign;
 mod record;
 mod reply;
 mod size;
+pub(crate) mod stale_entry;
 #[cfg(test)]
 mod tests;
 

@@ -63,6 +63,13 @@ impl History {
         self.0.iter().rfind(|start| start.term == term)?.id
     }
 
+    /// Whether the two histories are known to have different entries at `index`.
+    pub fn differs_at(&self, other: &History, index: u64) -> bool {
+        let (Some(ours), Some(theirs)) = (self.term_at(index), other.term_at(index)) else { return false };
+        let ids = self.id_of(ours).zip(other.id_of(theirs));
+        ours != theirs || ids.is_some_and(|(ours, theirs)| ours != theirs)
+    }
+
     pub fn to_wire(&self) -> Vec<WireTermStart> {
         let encode =
             |start: &TermStart| WireTermStart { index: to_wire(start.index), term: to_wire(start.term), id: start.id.unwrap_or(0) };

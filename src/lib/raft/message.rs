@@ -3,11 +3,14 @@
 //! The format is klog's own: `message!` structs in the flexible encoding. The `raft` crate's protobuf types are used only in memory, and
 //! its decoder never sees external input.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use raft::eraftpb::{self, EntryType, MessageType};
 
 use super::RaftError;
 use super::history::History;
+use super::voter_set::{VoterSet, nodes_from_wire, nodes_to_wire};
 use crate::types::BrokerId;
 use crate::wire::codec::{Reader, Version, Wire, Writer, message};
 
@@ -35,6 +38,19 @@ message! {
         has_committed: bool => 0..; tag 1,
         was_led: bool => 0..; tag 2,
         founders: Vec<i32> => 0..; tag 3,
+        voter_set: Option<WireVoterSet> => 0..; tag 4; null 0..,
+        followers: Vec<i32> => 0..; tag 5,
+    }
+    /// A [`VoterSet`].
+    WireVoterSet {
+        voters: Vec<i32> => 0..,
+        since: i64 => 0..,
+    }
+    /// A [`QuorumReport`](super::QuorumReport).
+    WireReport {
+        voter_set: WireVoterSet => 0..,
+        learners: Vec<i32> => 0..,
+        history: Vec<WireTermStart> => 0..,
     }
     /// One term of a [`History`]. An id of 0 is unknown.
     WireTermStart {
@@ -54,13 +70,15 @@ message! {
         kind: i8 => 0..,
         node: i32 => 0..,
     }
-    /// The applied state up to an entry.
+    /// The applied state up to an entry. Only the snapshot file has the tagged fields, which are 0 if they are unknown.
     WireSnapshot {
         index: i64 => 0..,
         term: i64 => 0..,
         voters: Vec<i32> => 0..,
         learners: Vec<i32> => 0..,
         state: Bytes => 0..,
+        term_id: i64 => 0..; tag 0,
+        voters_since: i64 => 0..; tag 1,
     }
     /// The term, vote and commit index that a node persists.
     WireHardState {
@@ -82,6 +100,10 @@ pub struct Message {
     pub(super) was_led: bool,
     /// The cluster's initial voters, if the message carries the first entries of the log and the sender still knows those voters.
     pub(super) founders: Vec<i32>,
+    /// A leader's voters. `None` if the sender is klog 0.1.2 or earlier.
+    pub(super) voter_set: Option<VoterSet>,
+    /// The leader itself, and the members that have responded to it recently.
+    pub(super) followers: BTreeSet<BrokerId>,
 }
 
 impl Message {
@@ -94,6 +116,8 @@ impl Message {
             has_committed: false,
             was_led: false,
             founders: Vec::new(),
+            voter_set: None,
+            followers: BTreeSet::new(),
         })
     }
 
@@ -143,6 +167,8 @@ impl Message {
             has_committed: self.has_committed,
             was_led: self.was_led,
             founders: self.founders.clone(),
+            voter_set: self.voter_set.as_ref().map(VoterSet::to_wire),
+            followers: nodes_to_wire(&self.followers),
         };
         encode(&wire)
     }
@@ -191,6 +217,8 @@ impl Message {
             has_committed: wire.has_committed,
             was_led: wire.was_led,
             founders: wire.founders,
+            voter_set: wire.voter_set.as_ref().map(VoterSet::from_wire).transpose()?,
+            followers: nodes_from_wire(&wire.followers),
         })
     }
 }
@@ -289,6 +317,7 @@ pub(super) fn snapshot_to_wire(snapshot: &eraftpb::Snapshot) -> WireSnapshot {
         voters: nodes(metadata.get_conf_state().get_voters()),
         learners: nodes(metadata.get_conf_state().get_learners()),
         state: snapshot.data.clone(),
+        ..WireSnapshot::default()
     }
 }
 

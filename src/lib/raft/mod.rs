@@ -12,6 +12,7 @@ mod quorum;
 mod store;
 #[cfg(test)]
 mod tests;
+mod voter_set;
 mod wal;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,8 @@ use crate::wire::codec::DecodeError;
 pub use compat::*;
 pub use message::Message;
 pub use quorum::Quorum;
+pub(crate) use quorum::{ChangeBasis, EntryBasis, ProposeError, ReportOrigin};
+pub(crate) use voter_set::QuorumReport;
 use wal::LOG as LOG_FILE;
 use wal::SNAPSHOT as SNAPSHOT_FILE;
 
@@ -99,12 +102,27 @@ pub struct Proposed {
     pub term: u64,
 }
 
-/// Proof that the log of the cluster's leader lacks entries that are committed on this node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Proof that the cluster lacks entries that are committed on this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Divergence {
-    pub leader: BrokerId,
+    /// The node that has the other history.
+    pub peer: BrokerId,
     /// The last entry that this node knows to be committed.
     pub commit_index: u64,
+    pub cause: DivergenceCause,
+}
+
+/// Why two histories exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum DivergenceCause {
+    /// A majority of this node's voters has forgotten the entries, and follows the peer.
+    LostByMajority,
+    /// The peer has newer voters than those that committed the entries.
+    OutdatedVoters { newer: BTreeSet<BrokerId> },
+    /// This node committed the entries as the only voter, which it had ceased to be. Nothing speaks for its history.
+    CommittedAlone { newer: BTreeSet<BrokerId> },
+    /// This node has founded a cluster, although it was the only voter of the peer's cluster.
+    OnlyVoterEmptied,
 }
 
 /// A proposal was rejected, because this node is not the leader or is transferring leadership.

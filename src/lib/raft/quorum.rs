@@ -2,6 +2,8 @@
 
 mod divergence;
 mod newcomer;
+mod proposals;
+mod reports;
 mod startup;
 
 use std::cmp::Reverse;
@@ -11,15 +13,17 @@ use bytes::Bytes;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, Entry, MessageType, Snapshot};
 use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 
-use super::message::{WireChange, change_of, encode, node_of, raft_id_of};
+use super::message::{change_of, node_of, raft_id_of};
 use super::store::Store;
 use super::wal::{INITIAL_BASE, StoredState, Wal};
-use super::{
-    Divergence, MembershipChange, MembershipChangeError, Message, NotLeader, Output, Progress, Proposed, QuorumConfig, RaftError, Status,
-};
+use super::{Divergence, Message, NotLeader, Output, Progress, QuorumConfig, RaftError, Status};
 use crate::os::Disk;
 use crate::types::{BrokerId, CollectMap as _, limits};
+use reports::Reports;
 use startup::StartupWait;
+
+pub(crate) use proposals::{ChangeBasis, EntryBasis, ProposeError};
+pub(crate) use reports::ReportOrigin;
 
 /// The delay between the campaigns of nodes that learn of the leader's exit at the same time. It avoids split votes.
 const CAMPAIGN_STAGGER_TICKS: u32 = 2;
@@ -73,8 +77,11 @@ pub struct Quorum<D> {
     /// See [`Quorum::assume_committed`].
     assumed_commit: u64,
     divergence: Option<Divergence>,
-    /// The diverged candidates that were already logged, so that each causes only one warning.
-    diverged_candidates: BTreeSet<BrokerId>,
+    /// The diverged candidates and leaders that were already logged, so that each causes only one warning.
+    diverged_peers: BTreeSet<BrokerId>,
+    reports: Reports,
+    /// When the voters last changed, according to the leader that sent the last snapshot.
+    leader_voters_since: Option<u64>,
     out: Vec<Output>,
     /// The error of a write that failed outside `drain`, which reports it.
     failed: Option<RaftError>,
@@ -155,7 +162,9 @@ impl<D: Disk> Quorum<D> {
             startup: None,
             assumed_commit: 0,
             divergence: None,
-            diverged_candidates: BTreeSet::new(),
+            diverged_peers: BTreeSet::new(),
+            reports: Reports::default(),
+            leader_voters_since: None,
             out: Vec::from_iter(state),
             failed: None,
         };
@@ -169,8 +178,14 @@ impl<D: Disk> Quorum<D> {
         if !self.ensure_persisted() {
             return;
         }
-        let due = self.node.tick();
-        self.set_timeout(due);
+        if self.node.raft.state == StateRole::Leader || self.may_campaign() {
+            let due = self.node.tick();
+            self.set_timeout(due);
+        } else {
+            // The time still counts, so that this node stops waiting for a silent leader and grants its vote.
+            let raft = &mut self.node.raft;
+            raft.election_elapsed = raft.election_timeout().min(raft.election_elapsed + 1);
+        }
         self.back_off();
         let count_down = |dead: DeadLeader| DeadLeader { ticks_left: dead.ticks_left - 1, ..dead };
         self.dead_leader = self.dead_leader.filter(|dead| dead.ticks_left > 0).map(count_down);
@@ -178,6 +193,7 @@ impl<D: Disk> Quorum<D> {
         self.tick_snapshots();
         self.tick_fast_election();
         self.tick_startup();
+        self.tick_reports();
     }
 
     /// Lengthens the election timeout with each term that commits no proposal, until a leader outlasts the longest timeout.
@@ -267,6 +283,9 @@ impl<D: Disk> Quorum<D> {
         if self.request_snapshot_if_needed(&message) {
             return Ok(());
         }
+        if kind == MessageType::MsgSnapshot {
+            self.leader_voters_since = message.voter_set.as_ref().map(|set| set.since);
+        }
         self.detect_lost_log(message.inner());
         self.step_or_hold(message);
         Ok(())
@@ -334,19 +353,6 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Proposes an entry. An [`Output::Commit`] with the returned index and term confirms it.
-    ///
-    /// # Panics
-    ///
-    /// Panics if `entry` is empty.
-    pub fn propose(&mut self, entry: Vec<u8>) -> Result<Proposed, NotLeader> {
-        assert!(!entry.is_empty(), "empty entries are the quorum's own");
-        self.check_is_leader()?;
-        let not_leader = self.not_leader();
-        self.node.propose(Vec::new(), entry).map_err(|_| not_leader)?;
-        Ok(self.last_proposed())
-    }
-
     /// Returns the index that the next proposal would get.
     pub fn next_index(&self) -> u64 {
         self.node.raft.raft_log.last_index() + 1
@@ -402,6 +408,7 @@ impl<D: Disk> Quorum<D> {
 
     /// Reports that a node's process has exited.
     pub fn peer_gone(&mut self, node: BrokerId) {
+        self.forget_report(node);
         if self.wal.check().is_err() {
             return;
         }
@@ -429,46 +436,6 @@ impl<D: Disk> Quorum<D> {
         let candidates =
             status.progress.iter().filter(|(node, progress)| **node != status.me && progress.active && status.voters.contains(node));
         candidates.max_by_key(|(node, progress)| (progress.matched, **node > status.me, Reverse(**node))).map(|(node, _)| *node)
-    }
-
-    /// Proposes a membership change. It takes effect when its entry, which is empty, is emitted.
-    pub fn change_members(&mut self, change: MembershipChange) -> Result<Proposed, MembershipChangeError> {
-        self.check_is_leader()?;
-        let (voters, learners) = (self.voters(), self.learners());
-        let (kind, node, already) = match change {
-            MembershipChange::AddLearner(node) => {
-                (ConfChangeType::AddLearnerNode, node, voters.contains(&node) || learners.contains(&node))
-            }
-            MembershipChange::AddVoter(node) => (ConfChangeType::AddNode, node, voters.contains(&node)),
-            MembershipChange::Remove(node) if node == self.config.me => return Err(MembershipChangeError::Leader),
-            MembershipChange::Remove(node) => (ConfChangeType::RemoveNode, node, !voters.contains(&node) && !learners.contains(&node)),
-        };
-        if already {
-            return Err(MembershipChangeError::Already);
-        }
-        self.propose_change(kind, node)
-    }
-
-    /// Proposes that a voter becomes a learner, without a moment in which it is no member.
-    pub(crate) fn demote(&mut self, node: BrokerId) -> Result<Proposed, MembershipChangeError> {
-        self.check_is_leader()?;
-        if node == self.config.me {
-            return Err(MembershipChangeError::Leader);
-        }
-        if !self.voters().contains(&node) {
-            return Err(MembershipChangeError::Already);
-        }
-        self.propose_change(ConfChangeType::AddLearnerNode, node)
-    }
-
-    fn propose_change(&mut self, kind: ConfChangeType, node: BrokerId) -> Result<Proposed, MembershipChangeError> {
-        if self.node.raft.has_pending_conf() {
-            return Err(MembershipChangeError::InProgress);
-        }
-        let context = encode(&WireChange { kind: kind_to_wire(kind), node: node.get() });
-        let not_leader = self.not_leader();
-        self.node.propose_conf_change(context.to_vec(), to_conf_change(kind, node)).map_err(|_| not_leader)?;
-        Ok(self.last_proposed())
     }
 
     /// Persists pending changes, usually with a single sync, and then appends the resulting actions to `out`.
@@ -501,9 +468,10 @@ impl<D: Disk> Quorum<D> {
         let metadata = snapshot.mut_metadata();
         (metadata.index, metadata.term) = (index, term);
         metadata.set_conf_state(members.clone());
+        let voters_since = self.voters_since(index);
         let first_kept = self.members.range(..=index).next_back().map_or(index, |(at, _)| *at);
         self.members = self.members.split_off(&first_kept);
-        let compacted = self.node.store().compacted(snapshot, limits::RAFT_ENTRIES_KEPT_BYTES_MAX);
+        let compacted = self.node.store().compacted(snapshot, voters_since, limits::RAFT_ENTRIES_KEPT_BYTES_MAX);
         self.wal.compact(&compacted)?;
         self.node.mut_store().replace(compacted);
         Ok(())
@@ -546,6 +514,10 @@ impl<D: Disk> Quorum<D> {
         self.node.raft.prs().conf().voters().ids().iter().filter_map(node_of).collect()
     }
 
+    fn is_only_voter(&self) -> bool {
+        self.voters() == BTreeSet::from([self.config.me])
+    }
+
     fn learners(&self) -> BTreeSet<BrokerId> {
         self.node.raft.prs().conf().learners().iter().copied().filter_map(node_of).collect()
     }
@@ -559,10 +531,6 @@ impl<D: Disk> Quorum<D> {
         if leads { Ok(()) } else { Err(self.not_leader()) }
     }
 
-    fn last_proposed(&self) -> Proposed {
-        Proposed { index: self.node.raft.raft_log.last_index(), term: self.node.raft.term }
-    }
-
     /// Whether this node is the leader and has emitted the first entry of its term, and with it all entries of earlier terms.
     fn is_ready_leader(&self) -> bool {
         let raft = &self.node.raft;
@@ -570,7 +538,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     fn campaign_now(&mut self) {
-        if self.ensure_persisted() && self.voters().contains(&self.config.me) {
+        if self.ensure_persisted() && self.voters().contains(&self.config.me) && self.may_campaign() {
             // This fails only if the node is already the leader.
             let _ = self.node.campaign();
             self.set_timeout(true);
@@ -609,9 +577,8 @@ impl<D: Disk> Quorum<D> {
                 self.process_one_ready()?;
             }
             let raft = &self.node.raft;
-            let alone = raft.state == StateRole::Follower
-                && raft.leader_id == raft::INVALID_ID
-                && self.voters() == BTreeSet::from([self.config.me]);
+            let alone =
+                raft.state == StateRole::Follower && raft.leader_id == raft::INVALID_ID && self.is_only_voter() && self.may_campaign();
             if !alone || std::mem::replace(&mut campaigned, true) {
                 break;
             }
@@ -619,6 +586,7 @@ impl<D: Disk> Quorum<D> {
         }
         self.set_timeout(false);
         self.emit_role();
+        self.check_reports();
         if self.node.store().take_snapshot_wanted() && !std::mem::replace(&mut self.snapshot_wanted, true) {
             self.out.push(Output::SnapshotWanted);
         }
@@ -637,7 +605,8 @@ impl<D: Disk> Quorum<D> {
             store.set_caught_up();
         }
         if let Some(snapshot) = &snapshot {
-            store.install(snapshot.clone());
+            let index = snapshot.get_metadata().index;
+            store.install(snapshot.clone(), self.leader_voters_since.unwrap_or(index).min(index));
         }
         store.append(entries.clone());
         if let Some(hard_state) = &hard_state {

@@ -59,7 +59,8 @@ impl Store {
     }
 
     /// Replaces the whole log with a leader's snapshot.
-    pub fn install(&mut self, snapshot: Snapshot) {
+    pub fn install(&mut self, snapshot: Snapshot, voters_since: u64) {
+        self.stored.voters_since = voters_since;
         let metadata = snapshot.get_metadata();
         self.stored.base = LogBase { index: metadata.index, term: metadata.term };
         self.stored.entries.clear();
@@ -69,7 +70,7 @@ impl Store {
     }
 
     /// Returns the state after taking a local snapshot. Up to `bytes_max` of the entries that it covers are retained for lagging followers.
-    pub fn compacted(&self, snapshot: Snapshot, bytes_max: usize) -> StoredState {
+    pub fn compacted(&self, snapshot: Snapshot, voters_since: u64, bytes_max: usize) -> StoredState {
         let index = snapshot.get_metadata().index;
         let end = self.position(index + 1).expect("what was applied is kept, or a snapshot is at least as new");
         let mut bytes_len = 0;
@@ -85,6 +86,7 @@ impl Store {
             entries: self.stored.entries.iter().skip(end - retained_count).cloned().collect(),
             hard_state: self.stored.hard_state.clone(),
             members: snapshot.get_metadata().get_conf_state().clone(),
+            voters_since,
             snapshot: Some(snapshot),
             newcomer: self.stored.newcomer,
             history: History::of(&self.stored),

@@ -76,10 +76,21 @@ pub struct StoredState {
     pub snapshot: Option<Snapshot>,
     /// The membership at the snapshot's index, or the initial one if there is no snapshot.
     pub members: ConfState,
+    /// The snapshot's voters have not changed after this entry. 0 if there is no snapshot.
+    pub voters_since: u64,
     /// Whether the node started without files and has not caught up yet. It may have lost committed entries with a replaced disk.
     pub newcomer: bool,
     /// The term history of the last leader that sent one. [`History::of`] adjusts it to the entries in the log.
     pub history: History,
+}
+
+/// The contents of the snapshot file.
+struct SnapshotFile {
+    snapshot: Snapshot,
+    /// The id of the snapshot's last term. It shows whether the log file belongs to the same history.
+    term_id: Option<i64>,
+    /// See [`StoredState::voters_since`].
+    voters_since: u64,
 }
 
 /// The writer of the log and snapshot files.
@@ -139,8 +150,11 @@ impl<D: Disk> Wal<D> {
         wal.disk.sync(LOG).map_err(io)?;
         wal.history = stored.history.clone();
         let base = stored.base;
-        if snapshot.as_ref().map_or(INITIAL_BASE.index, |snapshot| snapshot.get_metadata().index) < base.index {
+        if snapshot.as_ref().map_or(INITIAL_BASE.index, |file| file.snapshot.get_metadata().index) < base.index {
             return Err(RaftError::NoSnapshot);
+        }
+        if let Some(file) = &snapshot {
+            file.check_history(&stored)?;
         }
         let stored = StoredState { newcomer, ..stored.with_snapshot(snapshot) };
         if stored.hard_state.commit > stored.last_index() {
@@ -193,8 +207,13 @@ impl<D: Disk> Wal<D> {
         self.check()?;
         self.poisoned = true;
         if let Some(snapshot) = &stored.snapshot {
+            let body = WireSnapshot {
+                term_id: stored.history.id_of(snapshot.get_metadata().term).unwrap_or(0),
+                voters_since: message::to_wire(stored.voters_since),
+                ..message::snapshot_to_wire(snapshot)
+            };
             let mut bytes = SNAPSHOT_MAGIC.to_vec();
-            bytes.extend(to_frame(&message::snapshot_to_wire(snapshot)));
+            bytes.extend(to_frame(&body));
             self.disk.replace(SNAPSHOT, &bytes).map_err(io)?;
         }
         let bytes = to_file(stored);
@@ -251,8 +270,9 @@ impl StoredState {
     }
 
     /// Reconciles the log with the snapshot, which is written first. A log that contradicts the snapshot or ends before it is discarded.
-    fn with_snapshot(mut self, snapshot: Option<Snapshot>) -> StoredState {
-        let Some(snapshot) = snapshot else { return self };
+    fn with_snapshot(mut self, file: Option<SnapshotFile>) -> StoredState {
+        let Some(SnapshotFile { snapshot, voters_since, .. }) = file else { return self };
+        self.voters_since = voters_since;
         let (index, term) = (snapshot.get_metadata().index, snapshot.get_metadata().term);
         if self.term(index) != Some(term) && self.base.index <= index {
             self.base = LogBase { index, term };
@@ -266,6 +286,22 @@ impl StoredState {
         self.members = snapshot.get_metadata().get_conf_state().clone();
         self.snapshot = Some(snapshot);
         self
+    }
+}
+
+impl SnapshotFile {
+    /// Fails if the log would continue this snapshot, although another leader wrote it under the same term.
+    fn check_history(&self, log: &StoredState) -> Result<(), RaftError> {
+        let metadata = self.snapshot.get_metadata();
+        let is_continued = log.term(metadata.index) == Some(metadata.term);
+        let ids = self.term_id.zip(log.history.id_of(metadata.term));
+        if is_continued && ids.is_some_and(|(ours, theirs)| ours != theirs) {
+            let message = format!(
+                "{LOG} is inconsistent with earlier entries in {SNAPSHOT}: restore all files in klog-quorum from the same backup of this node"
+            );
+            return Err(io(std::io::Error::new(std::io::ErrorKind::InvalidData, message)));
+        }
+        Ok(())
     }
 }
 
@@ -288,15 +324,19 @@ fn to_u64(n: usize) -> u64 {
     u64::try_from(n).expect("a usize has at most 64 bits")
 }
 
-fn read_snapshot<D: Disk>(disk: &mut D) -> Result<Option<Snapshot>, RaftError> {
+fn read_snapshot<D: Disk>(disk: &mut D) -> Result<Option<SnapshotFile>, RaftError> {
     let Some(bytes) = disk.read(SNAPSHOT).map_err(io)?.map(Bytes::from) else { return Ok(None) };
     if !bytes.starts_with(SNAPSHOT_MAGIC) {
         return Err(unknown_format(SNAPSHOT, &bytes, &[SNAPSHOT_MAGIC]));
     }
-    let damaged = RaftError::Damaged { file: SNAPSHOT, position: SNAPSHOT_MAGIC.len() };
-    let Some(body) = frame(&bytes, SNAPSHOT_MAGIC.len()) else { return Err(damaged) };
-    let wire: WireSnapshot = message::decode(body).map_err(|_| RaftError::Damaged { file: SNAPSHOT, position: SNAPSHOT_MAGIC.len() })?;
-    message::snapshot_from_wire(wire).map(Some).map_err(|_| damaged)
+    let damaged = || RaftError::Damaged { file: SNAPSHOT, position: SNAPSHOT_MAGIC.len() };
+    let body = frame(&bytes, SNAPSHOT_MAGIC.len()).ok_or_else(damaged)?;
+    let wire: WireSnapshot = message::decode(body).map_err(|_| damaged())?;
+    let term_id = Some(wire.term_id).filter(|id| *id != 0);
+    let voters_since = if wire.voters_since == 0 { wire.index } else { wire.voters_since };
+    let voters_since = message::number(voters_since).map_err(|_| damaged())?;
+    let snapshot = message::snapshot_from_wire(wire).map_err(|_| damaged())?;
+    Ok(Some(SnapshotFile { snapshot, term_id, voters_since }))
 }
 
 /// Applies one frame to `stored`. Returns `None` if the frame is inconsistent with the earlier ones.

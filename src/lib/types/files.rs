@@ -32,6 +32,8 @@ pub const OLD_METADATA: &str = "klog-metadata.log";
 pub const QUORUM: &str = "klog-quorum";
 /// The name that an operator gives to that directory to discard metadata that has diverged from the cluster's.
 pub(crate) const DIVERGED_QUORUM: &str = "klog-quorum.diverged";
+/// Marker file inside [`QUORUM`] or [`DIVERGED_QUORUM`]: the node wrote that log as the only voter of a cluster that has other voters.
+pub(crate) const OUTDATED: &str = "outdated";
 /// The Raft log, inside [`QUORUM`].
 pub const QUORUM_LOG: &str = "raft.log";
 /// All entries of a data directory that are not partitions.

@@ -8,6 +8,7 @@ pub mod wiring;
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -162,6 +163,7 @@ impl Server {
         let discovery = quorum::maintain_peer_connections(node.quorum.clone(), node.metadata.clone(), node.peers.clone(), notices, voters);
         self.spawn("peer discovery", discovery.boxed());
         if let Some(listener) = listener {
+            self.spawn("the comparison of voters", quorum::collect_reports(node.quorum.clone(), node.peers.clone()).boxed());
             self.spawn("the inter-broker listener", internal::listen(listener, node).boxed());
         }
     }
@@ -228,6 +230,13 @@ impl Server {
             reason = self.node.tasks.supervisor().failed() => reason,
             reason = self.node.quorum.failed() => reason,
         }
+    }
+
+    /// Returns whether the node with this data directory has failed only to rejoin its cluster, so that it should be started again.
+    ///
+    /// This happens after a node that was restored or emptied has acted as the only voter, and has then learned of the real voters.
+    pub fn needs_restart(data: &Path) -> bool {
+        quorum::is_outdated(data)
     }
 
     /// Shuts down gracefully: hands over leadership, gives in-flight requests 300 ms to finish, and flushes and closes all logs.

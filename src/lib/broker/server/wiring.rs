@@ -10,7 +10,9 @@ use crate::broker::config::ServerConfig;
 use crate::broker::drivers::coordinators::CoordinatorRuntime;
 use crate::broker::drivers::groups::{GroupCoordinators, GroupService};
 use crate::broker::drivers::maintenance::Maintenance;
-use crate::broker::drivers::quorum::{Controller, ControllerClient, HealthCheck, Lifecycle, Publisher, QuorumHandle, QuorumParts};
+use crate::broker::drivers::quorum::{
+    Controller, ControllerClient, HealthCheck, Lifecycle, Publisher, QuorumHandle, QuorumParts, discard_if_outdated,
+};
 use crate::broker::drivers::replication::Replicator;
 use crate::broker::drivers::share::ShareService;
 use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
@@ -41,6 +43,7 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
     let first_user = config.first_user.as_ref().filter(|_| listeners.iter().any(|listener| listener.authenticates_clients()));
     let authorizer = authorizer_of(&config.settings, first_user.map(|user| user.name.as_str()))?;
     let dir = Arc::new(DataFolder::open(&config.data)?);
+    discard_if_outdated(dir.path()).map_err(|error| StartError::Note { path: dir.path().to_owned(), error })?;
     let clock = SystemClock::default();
     let metadata = Metadata::open(&config, &dir)?;
     let settings = metadata.config();

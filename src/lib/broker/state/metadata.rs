@@ -18,7 +18,7 @@ use crate::config::{BrokerConfig, Layers, Settings};
 use crate::controller::{Broker, ClusterImage, Resource};
 use crate::log::{DataFolder, FolderMeta};
 use crate::replica::ReplicaError;
-use crate::types::files::{OLD_METADATA, QUORUM, QUORUM_LOG};
+use crate::types::files::{DIVERGED_QUORUM, OLD_METADATA, OUTDATED, QUORUM, QUORUM_LOG};
 use crate::types::{BrokerId, Clock, PartitionIndex, Uuid};
 use crate::wire::error::ErrorCode;
 
@@ -54,6 +54,8 @@ pub struct Metadata {
     node_id: BrokerId,
     /// The contents of `meta.properties` at startup.
     meta: Arc<Option<FolderMeta>>,
+    /// See [`is_rejoining`].
+    is_rejoining: bool,
     config: Arc<RwLock<Arc<BrokerConfig>>>,
     /// Brokers that were fenced within [`FENCED_LISTED_FOR`].
     recently_fenced: Arc<RwLock<BTreeMap<BrokerId, RecentlyFenced>>>,
@@ -77,7 +79,7 @@ impl Metadata {
         }
         // Without metadata, all partitions would look deleted and be removed. A cluster member can fetch the metadata from the other
         // voters.
-        let can_fetch_metadata = meta.is_some() && config.has_other_voters();
+        let can_fetch_metadata = meta.is_some() && (config.has_other_voters() || must_fetch_metadata(config, dir.path()));
         if !can_fetch_metadata && !has_log(dir.path()) && !dir.partitions()?.is_empty() {
             return Err(MetadataError::NoMetadata { path: dir.path().to_owned() });
         }
@@ -92,6 +94,7 @@ impl Metadata {
             fixed,
             node_id: config.node_id,
             meta,
+            is_rejoining: is_rejoining(dir.path()),
             config: Arc::new(RwLock::new(settings)),
             recently_fenced: Arc::default(),
             snapshot,
@@ -103,8 +106,11 @@ impl Metadata {
         self.node_id
     }
 
-    /// Returns the cluster id that `meta.properties` had at startup.
+    /// Returns the cluster id that `meta.properties` had at startup, unless the node has discarded that cluster's metadata by itself.
     pub fn noted_cluster(&self) -> Option<Uuid> {
+        if self.is_rejoining {
+            return None;
+        }
         Option::as_ref(&self.meta).and_then(|meta| Uuid::parse(&meta.cluster_id))
     }
 
@@ -120,6 +126,7 @@ impl Metadata {
     pub fn join(&self, dir: &DataFolder, cluster: Uuid) -> Result<(), MetadataError> {
         match dir.read_meta()? {
             Some(meta) if meta.cluster_id == cluster.to_string() => Ok(()),
+            Some(meta) if self.is_rejoining => Ok(dir.write_meta(&FolderMeta { cluster_id: cluster.to_string(), ..meta })?),
             Some(meta) => {
                 let path = dir.path().to_owned();
                 Err(MetadataError::OtherCluster { path, found: meta.cluster_id, own: cluster })
@@ -134,6 +141,11 @@ impl Metadata {
     /// Returns the current image.
     pub fn image(&self) -> Arc<ClusterImage> {
         self.snapshot.borrow().image.clone()
+    }
+
+    /// Returns the current image together with its index.
+    pub(crate) fn snapshot(&self) -> MetadataSnapshot {
+        self.snapshot.borrow().clone()
     }
 
     /// Returns the effective broker config.
@@ -284,6 +296,16 @@ pub fn random_id() -> Uuid {
             return id;
         }
     }
+}
+
+/// Returns whether the node has discarded its metadata, and must get the cluster's from other nodes instead of founding a cluster.
+pub fn must_fetch_metadata(config: &ServerConfig, data: &Path) -> bool {
+    config.cluster.is_some() && data.join(DIVERGED_QUORUM).exists()
+}
+
+/// Returns whether the node has discarded its metadata by itself. It may have founded a second cluster, so its cluster id is void too.
+fn is_rejoining(data: &Path) -> bool {
+    data.join(DIVERGED_QUORUM).join(OUTDATED).exists()
 }
 
 /// Returns whether the data directory has a non-empty metadata log.

@@ -158,7 +158,12 @@ pub(crate) struct AcceptOptions<'a> {
     pub nodes_need_tls: bool,
     /// Rejects callers without a node id because the connection lacks TLS.
     pub operators_need_tls: bool,
+    /// Called for a node that has proved the secret, and is rejected only because of its cluster id.
+    pub on_other_cluster: Option<CallerHook<'a>>,
 }
+
+/// Receives a dialer's node id and its own inter-broker address.
+type CallerHook<'a> = &'a (dyn Fn(BrokerId, &str) + Sync);
 
 /// A connection with or without TLS.
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
@@ -261,6 +266,13 @@ pub(crate) async fn accept(
     send(stream, &challenge).await?;
     let proof: Proof = decode(&receive(stream).await?)?;
     let checked = config.secret.check(DIALER, &hello, &challenge, &proof.mac).and_then(|()| check_hello(me, config.cluster, &dialer));
+    if checked == Err(HandshakeError::Cluster)
+        && let Some(hook) = options.on_other_cluster
+        && let Some(id) = BrokerId::new(dialer.from)
+        && let Some(address) = &dialer.address
+    {
+        hook(id, address);
+    }
     let needs_tls = if BrokerId::new(dialer.from).is_some() { options.nodes_need_tls } else { options.operators_need_tls };
     let verdict = match &checked {
         Ok(_) if needs_tls => Verdict { outcome: TLS_REQUIRED, ..Verdict::default() },

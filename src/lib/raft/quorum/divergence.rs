@@ -1,15 +1,22 @@
 //! Keeps a node from following or electing a leader whose log lacks entries that the node knows to be committed.
 //!
 //! Raft rules that out only while a majority remembers what it has acknowledged. A voter that is restored from a backup has forgotten.
+//!
+//! Of two conflicting histories, the one with the newer voters goes on, unless a majority of those voters follows the other.
+
+use std::collections::BTreeSet;
 
 use raft::StateRole;
 use raft::eraftpb::MessageType;
 
 use super::super::history::History;
-use super::super::{Divergence, Message};
+use super::super::message::node_of;
+use super::super::voter_set::VoterSet;
+use super::super::{Divergence, DivergenceCause, Message};
 use super::newcomer::is_vote_request;
 use super::{Quorum, is_from_leader};
 use crate::os::Disk;
+use crate::types::BrokerId;
 
 impl<D: Disk> Quorum<D> {
     /// Takes evidence that the log is committed up to `index`. The stored commit index can be lower, because it is not synced on its own.
@@ -22,7 +29,7 @@ impl<D: Disk> Quorum<D> {
 
     /// Returns the proof that the cluster has lost entries that are committed here. The node ignores that leader, and should stop.
     pub(crate) fn divergence(&self) -> Option<Divergence> {
-        self.divergence
+        self.divergence.clone()
     }
 
     /// Draws the id of a term that this node has just begun to lead. Its first entry must be in the store.
@@ -44,6 +51,8 @@ impl<D: Disk> Quorum<D> {
         {
             message.has_committed = self.node.raft.raft_log.term(self.node.raft.raft_log.committed) == Ok(own.term);
             message.history = stored.history.clone();
+            message.voter_set = Some(self.voter_set());
+            message.followers = self.followers();
         }
     }
 
@@ -68,9 +77,69 @@ impl<D: Disk> Quorum<D> {
             return true;
         };
         if is_proven {
-            self.divergence = Some(Divergence { leader: message.from(), commit_index: self.known_commit() });
+            self.handle_diverged_leader(message);
         }
         false
+    }
+
+    /// Decides whether this node or a leader with a conflicting history has to stop.
+    fn handle_diverged_leader(&mut self, message: &Message) {
+        let leader = message.from();
+        let ours = self.voter_set();
+        match &message.voter_set {
+            Some(theirs) if theirs.is_newer_than(&ours) => self.give_way_to(leader, theirs, &message.history),
+            Some(theirs) if theirs.voters != ours.voters && !ours.has_majority_in(&message.followers) => {
+                if self.diverged_peers.insert(leader) {
+                    let node = self.config.me.get();
+                    let event = "metadata_diverged";
+                    tracing::warn!(
+                        target: "klog::raft", node, %event,
+                        "not following node {leader}: it has outdated voters, and lacks metadata that is committed here"
+                    );
+                }
+            }
+            Some(_) | None => self.diverge(leader, DivergenceCause::LostByMajority),
+        }
+    }
+
+    /// Records that a peer has a conflicting history with newer voters.
+    pub(super) fn give_way_to(&mut self, peer: BrokerId, theirs: &VoterSet, history: &History) {
+        let newer = theirs.voters.clone();
+        // If this node became the only voter after the histories parted, both sides have changed their voters. Only an operator can choose.
+        let ours = History::of(self.node.store().stored());
+        if self.is_only_voter() && !ours.differs_at(history, self.voter_set().since) {
+            self.diverge(peer, DivergenceCause::CommittedAlone { newer });
+        } else {
+            self.diverge(peer, DivergenceCause::OutdatedVoters { newer });
+        }
+    }
+
+    pub(super) fn diverge(&mut self, peer: BrokerId, cause: DivergenceCause) {
+        self.divergence = Some(Divergence { peer, commit_index: self.known_commit(), cause });
+    }
+
+    pub(super) fn voter_set(&self) -> VoterSet {
+        VoterSet { voters: self.voters(), since: self.voters_since(self.emitted_index) }
+    }
+
+    /// Returns the last entry up to `index` that changed the voters.
+    pub(super) fn voters_since(&self, index: u64) -> u64 {
+        let stored = self.node.store().stored();
+        let mut since = stored.voters_since.max(super::INITIAL_BASE.index);
+        let mut previous: BTreeSet<u64> = stored.members.get_voters().iter().copied().collect();
+        for (at, members) in self.members.range(..=index) {
+            let voters: BTreeSet<u64> = members.get_voters().iter().copied().collect();
+            if voters != previous {
+                since = *at;
+                previous = voters;
+            }
+        }
+        since
+    }
+
+    /// Returns this node and the members that have recently responded to it as their leader.
+    pub(super) fn followers(&self) -> BTreeSet<BrokerId> {
+        self.responded_at.keys().copied().filter_map(node_of).chain([self.config.me]).collect()
     }
 
     /// Returns false for a candidate whose log looks up to date to Raft but lacks entries that are committed here. If it won, the majority
@@ -79,7 +148,7 @@ impl<D: Disk> Quorum<D> {
         let request = message.inner();
         let is_diverged = self.node.raft.raft_log.is_up_to_date(request.index, request.log_term)
             && (request.index < self.known_commit() || self.conflicts_with(&message.history));
-        if is_diverged && self.diverged_candidates.insert(message.from()) {
+        if is_diverged && self.diverged_peers.insert(message.from()) {
             let (node, candidate, event) = (self.config.me.get(), message.from(), "metadata_diverged");
             tracing::warn!(
                 target: "klog::raft", node, %event,
@@ -94,7 +163,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     /// Whether a log with this history lacks the last committed entry, or has a term that had another leader here.
-    fn conflicts_with(&self, theirs: &History) -> bool {
+    pub(super) fn conflicts_with(&self, theirs: &History) -> bool {
         let ours = &self.node.store().stored().history;
         let Some(oldest) = theirs.terms().first().filter(|_| theirs != ours) else { return false };
         let (commit, last_term) = (self.known_commit(), self.node.raft.raft_log.last_term());

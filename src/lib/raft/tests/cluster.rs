@@ -143,6 +143,8 @@ pub struct TestCluster {
     pub lose_snapshots: bool,
     /// Removes the term history (see `raft/history.rs`) from all messages, as if an older klog without term ids had sent them.
     pub strips_ids: bool,
+    /// For how many ticks a starting node waits for reports, as in the broker.
+    pub report_wait_ticks: Option<u32>,
     /// A node whose entries need not agree with `committed`.
     pub unchecked: Option<i32>,
     /// The leader of each term, to check that there is only one.
@@ -168,6 +170,7 @@ impl TestCluster {
             delay_max: 0,
             lose_snapshots: false,
             strips_ids: false,
+            report_wait_ticks: None,
             unchecked: None,
             leaders: BTreeMap::new(),
             committed: BTreeMap::new(),
@@ -202,7 +205,11 @@ impl TestCluster {
         let config = QuorumConfig { me: id(node), voters: self.voters.clone(), election_ticks: ELECTION_TICKS, heartbeat_ticks: 2, seed };
         let state = self.nodes.get_mut(&node).expect("a node");
         assert!(state.quorum.is_none());
-        state.quorum = Some(Quorum::open(state.disk.clone(), config).expect("opens"));
+        let mut quorum = Quorum::open(state.disk.clone(), config).expect("opens");
+        if let Some(ticks) = self.report_wait_ticks {
+            quorum.await_reports(ticks);
+        }
+        state.quorum = Some(quorum);
         // A new cluster's log starts after entry 1, which is never stored. An initial voter counts it as applied.
         (state.applied, state.digest) = (u64::from(self.voters.contains(&id(node))), 0);
         self.drain(node);
@@ -263,6 +270,7 @@ impl TestCluster {
             Output::Send { to, mut message } => {
                 if self.strips_ids {
                     message.history = Default::default();
+                    message.voter_set = None;
                 }
                 assert_eq!(message.from(), id(node));
                 let due = self.now + self.random.u64(self.delay_min..=self.delay_max);

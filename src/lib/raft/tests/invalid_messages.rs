@@ -62,8 +62,14 @@ fn plausible_message(random: &mut fastrand::Rng) -> WireMessage {
     if wire.kind == 4 {
         let voters = (0..random.i32(0..4)).map(|_| random.i32(0..5)).collect();
         let learners = (0..random.i32(0..2)).map(|_| random.i32(0..5)).collect();
-        wire.snapshot =
-            Some(WireSnapshot { index: small(random), term: small(random), voters, learners, state: Bytes::from_static(b"lies!!!!") });
+        wire.snapshot = Some(WireSnapshot {
+            index: small(random),
+            term: small(random),
+            voters,
+            learners,
+            state: Bytes::from_static(b"lies!!!!"),
+            ..WireSnapshot::default()
+        });
     }
     wire
 }
@@ -107,7 +113,7 @@ fn each_kind_of_invalid_message_is_rejected() {
     let from_leader = WireMessage { to: 1, from: 2, term, log_term: term, index: last, ..WireMessage::default() };
     let entry = |index, term| WireEntry { term, index, data: Bytes::from_static(b"x"), ..WireEntry::default() };
     let snapshot = |index, term, voters: &[i32], learners: &[i32]| {
-        let snapshot = WireSnapshot { index, term, voters: voters.to_vec(), learners: learners.to_vec(), state: Bytes::new() };
+        let snapshot = WireSnapshot { index, term, voters: voters.to_vec(), learners: learners.to_vec(), ..WireSnapshot::default() };
         WireMessage { kind: 4, snapshot: Some(snapshot), ..from_leader.clone() }
     };
     let invalid = [

@@ -5,25 +5,25 @@ use std::collections::BTreeMap;
 use super::cluster::{ELECTION_TICKS, Files, TestCluster, id};
 use crate::raft::MembershipChange;
 
-type Backup = BTreeMap<String, Vec<u8>>;
+pub(super) type Backup = BTreeMap<String, Vec<u8>>;
 
-const LONG: u64 = 20 * ELECTION_TICKS as u64;
+pub(super) const LONG: u64 = 20 * ELECTION_TICKS as u64;
 
-fn back_up(cluster: &TestCluster, node: i32) -> Backup {
+pub(super) fn back_up(cluster: &TestCluster, node: i32) -> Backup {
     cluster.nodes[&node].disk.0.borrow().durable.clone()
 }
 
-fn restore(cluster: &mut TestCluster, node: i32, backup: Backup) {
+pub(super) fn restore(cluster: &mut TestCluster, node: i32, backup: Backup) {
     cluster.replace_disk(node);
     *cluster.nodes[&node].disk.0.borrow_mut() = Files { durable: backup.clone(), visible: backup, ..Files::default() };
 }
 
-fn elect(cluster: &mut TestCluster, node: i32) {
+pub(super) fn elect(cluster: &mut TestCluster, node: i32) {
     cluster.quorum(node).campaign();
     cluster.steps_until(LONG, "it leads", |cluster| cluster.leader() == Some(node));
 }
 
-fn commit(cluster: &mut TestCluster, leader: i32, count: usize) {
+pub(super) fn commit(cluster: &mut TestCluster, leader: i32, count: usize) {
     for _ in 0..count {
         assert!(cluster.propose(leader));
         cluster.step();

@@ -86,6 +86,7 @@ pub mod k30007_load_faults;
 pub mod k30008_trace;
 #[doc(hidden)]
 pub mod k30009_maintain_logs;
+pub mod k30020_quorum_report;
 
 /// A request of an API in [`ApiKey`], with its response type.
 pub trait Request: Wire + Default + 'static {
@@ -274,6 +275,7 @@ macro_rules! apis {
     (@compare LoadFaults $($not_in_kafka:ident)*) => {};
     (@compare Trace $($not_in_kafka:ident)*) => {};
     (@compare MaintainLogs $($not_in_kafka:ident)*) => {};
+    (@compare QuorumReport $($not_in_kafka:ident)*) => {};
     (@compare $name:ident $compared:ident $module:ident $request:ident $response:ident) => {
         $compared.message::<$module::$request, kafka_protocol::messages::$request>(Api::$name, "request");
         $compared.message::<$module::$response, kafka_protocol::messages::$response>(Api::$name, "response");
@@ -359,6 +361,7 @@ apis! {
         30007 LoadFaults k30007_load_faults LoadFaultsRequest LoadFaultsResponse 0..=0;
         30008 Trace k30008_trace TraceRequest TraceResponse 0..=0;
         30009 MaintainLogs k30009_maintain_logs MaintainLogsRequest MaintainLogsResponse 0..=0;
+        30020 QuorumReport k30020_quorum_report QuorumReportRequest QuorumReportResponse 0..=0;
     }
 }
 

@@ -14,9 +14,11 @@ mod logging;
 mod server_config;
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use klog::broker::{Server, ServerConfig, StartError};
+use klog::cluster::ShutdownSignals;
 use klog::types::CollectMap as _;
 use serde_json::json;
 use tokio::runtime::Builder;
@@ -32,6 +34,9 @@ use logging::Log;
 
 /// The threads besides the workers: two for the quorum, and one each for the waker, the disk and the log.
 const EXTRA_THREADS_MIN: usize = 5;
+/// How long a node that starts again in the same process waits for its ports and its data directory.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(path) = &ctx.connection.file {
@@ -66,7 +71,17 @@ fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
         tracing::warn!(target: "klog::broker", "{warning}");
     }
     let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("cannot start the runtime")?;
-    let result = runtime.block_on(serve(config, registry, ctx.out, &log));
+    let result = runtime.block_on(async {
+        let mut signals = ShutdownSignals::new()?;
+        let result = serve(config.clone(), registry, &mut signals, ctx.out, &log).await;
+        // Inherited sockets are closed by now, so only the parent process can start such a node again.
+        if result.is_ok() || !Server::needs_restart(&config.data) || inherits_sockets(&config) {
+            return result;
+        }
+        tracing::warn!(target: "klog::broker", node = config.node_id.get(), event = %"rejoining", "starting again to rejoin the cluster");
+        let registry = EmbeddedRegistry::prepare(&args.registry, ctx, &config)?;
+        serve(config, registry, &mut signals, ctx.out, &log).await
+    });
     // Do not wait for long disk work such as compaction. It ends as in a crash, which the next start recovers from.
     runtime.shutdown_background();
     if is_json && let Err(error) = &result {
@@ -77,11 +92,16 @@ fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     result
 }
 
-async fn serve(config: ServerConfig, registry: Option<EmbeddedRegistry>, out: Output, log: &Log) -> anyhow::Result<()> {
-    let mut signals = klog::cluster::ShutdownSignals::new()?;
+async fn serve(
+    config: ServerConfig,
+    registry: Option<EmbeddedRegistry>,
+    signals: &mut ShutdownSignals,
+    out: Output,
+    log: &Log,
+) -> anyhow::Result<()> {
     let (id, data) = (config.node_id, config.data.clone());
     let mut server = tokio::select! {
-        started = Server::start(config) => started.map_err(start_error)?,
+        started = start(config) => started.map_err(start_error)?,
         // A node that is still waiting for the rest of its cluster must also exit cleanly.
         _ = signals.next() => return Ok(()),
     };
@@ -123,6 +143,25 @@ async fn serve(config: ServerConfig, registry: Option<EmbeddedRegistry>, out: Ou
     let stopped = server.stop().await;
     result?;
     stopped.map_err(|error| anyhow::anyhow!("the node stopped without flushing all data: {error}"))
+}
+
+/// Starts the node. If it has just stopped to rejoin its cluster, waits for its own tasks to release the ports and the data directory.
+async fn start(config: ServerConfig) -> Result<Server, StartError> {
+    let deadline = Instant::now() + RELEASE_TIMEOUT;
+    loop {
+        let started = Server::start(config.clone()).await;
+        let is_in_use = matches!(started, Err(StartError::Listen { .. } | StartError::Folder(_)));
+        if !is_in_use || !Server::needs_restart(&config.data) || Instant::now() >= deadline {
+            return started;
+        }
+        tokio::time::sleep(RELEASE_POLL_INTERVAL).await;
+    }
+}
+
+fn inherits_sockets(config: &ServerConfig) -> bool {
+    let clients = config.more_listeners.iter().map(|listener| &listener.listen).chain([&config.listen]);
+    let internal = config.cluster.iter().map(|cluster| &cluster.internal_listen);
+    clients.chain(internal).chain(&config.http).any(|address| address.starts_with("fd:"))
 }
 
 fn start_error(error: StartError) -> anyhow::Error {

@@ -16,6 +16,7 @@ use crate::wire::api::k30000_raft::RaftRequest;
 use crate::wire::api::k30003_faults::FaultsResponse;
 use crate::wire::api::k30007_load_faults::LoadFaultsResponse;
 use crate::wire::api::k30008_trace::TraceRequest;
+use crate::wire::api::k30020_quorum_report::{QuorumReportRequest, QuorumReportResponse};
 use crate::wire::codec::{Reader, Wire};
 
 use super::forward;
@@ -33,6 +34,7 @@ pub fn serves(api: Api) -> bool {
             | Api::LoadFaults
             | Api::Trace
             | Api::MaintainLogs
+            | Api::QuorumReport
     )
 }
 
@@ -90,6 +92,14 @@ pub fn begin(
         Api::MaintainLogs => {
             let (request, cx) = (responder.decode(cx, body)?, cx.clone());
             Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &k30009_maintain_logs::handle(&cx.node, request).await)) })))
+        }
+        Api::QuorumReport => {
+            let QuorumReportRequest {} = responder.decode(cx, body)?;
+            let cx = cx.clone();
+            Ok(Reply::Pending(Box::pin(async move {
+                let report = cx.node.quorum.driver.call(DriverCommand::Report).await.map_err(|_| Close)?;
+                Ok(encode(&cx, responder, &QuorumReportResponse { report: report.encode() }))
+            })))
         }
         _ => Err(Close),
     }

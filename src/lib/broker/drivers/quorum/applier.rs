@@ -17,7 +17,7 @@ use crate::broker::state::producer_ids::ProducerIds;
 use crate::broker::state::quotas::Quotas;
 use crate::broker::storage::partitions::{Deletions, IncompleteLogs, Partitions};
 use crate::broker::telemetry::changes::MetadataChanges;
-use crate::controller::{ClusterImage, Record, RecordError};
+use crate::controller::{ClusterImage, Record, RecordError, stale_entry};
 use crate::types::{SystemClock, Uuid, limits};
 
 use super::roles::SequencedRole;
@@ -58,8 +58,8 @@ pub enum ApplyError {
     Record(#[from] RecordError),
     /// An entry contradicts earlier entries.
     #[error(
-        "metadata log entry {0} is inconsistent with earlier entries: restore all files in klog-quorum from the same backup \
-         of this node"
+        "metadata log entry {0} is inconsistent with earlier entries: if the other voters are running, move klog-quorum out of the \
+         data directory and start this node again; otherwise restore all files in klog-quorum from the same backup of this node"
     )]
     Inconsistent(u64),
     /// The data directory belongs to another cluster, or cannot be used.
@@ -182,11 +182,7 @@ impl Applier {
                 self.publish();
                 self.publisher.quorum.roles.publish(role);
             }
-            ApplierCommand::Snapshot => {
-                let state = Bytes::from(entry::encode(&self.image.to_records()));
-                // The driver may have stopped.
-                let _ = self.publisher.quorum.driver.send_blocking(driver::DriverCommand::Compact { index: self.index, state });
-            }
+            ApplierCommand::Snapshot => self.send_snapshot(),
             ApplierCommand::Open(reply) => {
                 self.publish();
                 for (id, name) in self.image.annotations().deleted_topics.iter() {
@@ -205,7 +201,10 @@ impl Applier {
     }
 
     fn apply(&mut self, index: u64, entry: Bytes, mut changes: Option<MetadataChanges>) -> Result<(), ApplyError> {
-        let records = entry::decode(entry)?;
+        let decoded = entry::decode(entry)?;
+        let resolved = stale_entry::resolve(&self.image, &decoded);
+        let is_stale = resolved.is_some();
+        let records = resolved.unwrap_or(decoded);
         for record in &records {
             match record {
                 _ if !self.image.fits(record) => return Err(ApplyError::Inconsistent(index)),
@@ -226,7 +225,23 @@ impl Applier {
         }
         self.records_count += records.len();
         self.index = index;
+        if is_stale {
+            let node = self.publisher.metadata.node_id().get();
+            let event = "metadata_repaired";
+            tracing::warn!(
+                target: "klog::broker", node, %event,
+                "metadata log entry {index} contradicts an earlier one, which wins; upgrade every node that has stopped at this entry"
+            );
+            // The next start need not replay the entry.
+            self.send_snapshot();
+        }
         Ok(())
+    }
+
+    fn send_snapshot(&self) {
+        let state = Bytes::from(entry::encode(&self.image.to_records()));
+        // The driver may have stopped.
+        let _ = self.publisher.quorum.driver.send_blocking(driver::DriverCommand::Compact { index: self.index, state });
     }
 
     /// Binds the data directory to the cluster id, or checks that it matches.

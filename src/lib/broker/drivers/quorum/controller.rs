@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::broker::error::ControlError;
-use crate::broker::state::metadata::{Metadata, random_id};
+use crate::broker::state::metadata::{Metadata, MetadataSnapshot, random_id};
 use crate::broker::state::peers::Peers;
 use crate::broker::telemetry::incidents::{self, Incident};
 use crate::broker::telemetry::notices::Notices;
@@ -22,10 +22,10 @@ use crate::controller::{
     decide, first_records,
 };
 use crate::log::DataFolder;
-use crate::raft::MembershipChange;
+use crate::raft::{ChangeBasis, EntryBasis, MembershipChange, ProposeError};
 use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, limits};
 
-use super::driver::{DriverCommand, ProposeError};
+use super::driver::DriverCommand;
 use super::membership::next_member_change;
 use super::report::REPLICA_LIMIT;
 use super::roles::{Members, Role};
@@ -371,14 +371,15 @@ impl Term<'_> {
     }
 
     /// Decides the commands of a batch in order, each against the image that the previous ones produce.
-    fn decide(&self, batch: &[PendingCommand], index: u64) -> (Vec<Record>, Vec<Reply>) {
+    fn decide(&self, batch: &[PendingCommand], snapshot: &MetadataSnapshot) -> (Vec<Record>, Vec<Reply>) {
+        let index = snapshot.index + 1;
         let settings = self.controller.metadata.config();
         let awaited = if self.now() < self.awaits_until {
             &self.controller.quorum.roles.members().voters - &self.unregistered()
         } else {
             BTreeSet::new()
         };
-        let mut image = ClusterImage::clone(&self.controller.metadata.image());
+        let mut image = ClusterImage::clone(&snapshot.image);
         let (mut records, mut replies) = (Vec::new(), Vec::new());
         if image.cluster_id() == Uuid::ZERO {
             // If all nodes have lost their metadata but this one has partitions, use a new cluster id. Under the old id, the partitions
@@ -440,14 +441,21 @@ impl Term<'_> {
     }
 
     /// Decides a batch, commits its records as one entry, and sends the replies.
+    ///
+    /// Deciding can take long enough for this node to lose the leadership and regain it. The Raft driver therefore accepts the entry only in
+    /// this term, and only directly after the entries that the decision has seen.
     async fn commit(&mut self, batch: Vec<PendingCommand>, requests: &mut RequestQueue) {
         let reject = |batch: Vec<PendingCommand>, error: &dyn Fn() -> ControlError| {
             batch.into_iter().for_each(|pending| pending.recipient.reject(error()));
         };
         let driver = &self.controller.quorum.driver;
         loop {
-            let Ok(index) = driver.call(DriverCommand::NextIndex).await else { return reject(batch, &|| ControlError::Stopping) };
-            let (records, replies) = self.decide(&batch, index);
+            let before = self.controller.metadata.snapshot();
+            // A later term's controller may have changed this image, and only a proposal would be fenced, not a reply without an entry.
+            if self.controller.quorum.roles.role() != self.role {
+                return reject(batch, &|| ControlError::NotController);
+            }
+            let (records, replies) = self.decide(&batch, &before);
             batch.iter().zip(&replies).for_each(|(pending, reply)| self.log_rejected_auto_creation(&pending.command, reply));
             // Another node may have become the controller and changed the state that a reply reports. Committing an empty entry proves that
             // this node still leads.
@@ -457,15 +465,19 @@ impl Term<'_> {
                 AnyCommand::Internal(_) => true,
             };
             if records.is_empty() && !batch.iter().any(needs_entry) {
-                return self.send_replies(batch, replies, self.controller.metadata.applied());
+                return self.send_replies(batch, replies, before.index);
             }
             let hit_limit = |reply: &Reply| matches!(reply, Reply::Balanced { moved_count: limits::ELECTIONS_PER_BALANCE_MAX });
             self.has_more_to_balance = replies.iter().any(hit_limit);
-            let (entry, before) = (entry::encode(&records), self.controller.metadata.image());
-            match driver.call(|reply| DriverCommand::Propose { entry, index, reply }).await {
-                Ok(Ok(_)) => (),
-                // Raft appended an entry of its own. Decide again, because a broker epoch is the index of its registration.
-                Ok(Err(ProposeError::IndexTaken)) => continue,
+            let entry = entry::encode(&records);
+            let basis = EntryBasis { term: self.role.term, applied: before.index };
+            let index = match driver.call(|reply| DriverCommand::Propose { entry, basis, reply }).await {
+                Ok(Ok(proposed)) => proposed.index,
+                // Raft appended an entry of its own. Decide again after it, because a broker epoch is the index of its registration.
+                Ok(Err(ProposeError::Behind { last_index })) => {
+                    self.await_applied(last_index, requests).await;
+                    continue;
+                }
                 // The role is about to change, or a leadership transfer is in progress. If the transfer fails, this node continues.
                 Ok(Err(ProposeError::NotLeader)) => {
                     let backoff = Duration::from_millis(PROPOSE_BACKOFF_MS);
@@ -475,20 +487,28 @@ impl Term<'_> {
                     }
                 }
                 Err(_) => return reject(batch, &|| ControlError::Stopping),
-            }
-            let (controller, role, mut snapshot) = (self.controller, self.role, self.controller.metadata.watch());
-            tokio::select! {
-                reached = snapshot.wait_for(|snapshot| snapshot.index >= index) => if reached.is_err() { return },
-                _ = controller.quorum.roles.changed_from(role) => (),
-                never = self.serve_heartbeats_while_applying(requests, index) => match never {},
-            }
+            };
+            self.await_applied(index, requests).await;
+            let controller = self.controller;
             // The entry at `index` is this proposal only if the role has not changed. Both events may have happened before this task woke.
-            if controller.quorum.roles.role() != role {
+            if controller.quorum.roles.role() != self.role {
                 return reject(batch, &|| ControlError::Lost);
             }
-            let incidents = incidents::find_in_records(&before, &controller.metadata.image(), &records, |id| controller.peers.is_dead(id));
+            let incidents =
+                incidents::find_in_records(&before.image, &controller.metadata.image(), &records, |id| controller.peers.is_dead(id));
             incidents.iter().for_each(|incident| controller.notices.log_incident(incident));
             return self.send_replies(batch, replies, index);
+        }
+    }
+
+    /// Waits until the entry at `index` is applied, or the term ends.
+    async fn await_applied(&mut self, index: u64, requests: &mut RequestQueue) {
+        let controller = self.controller;
+        let mut snapshot = controller.metadata.watch();
+        tokio::select! {
+            _ = snapshot.wait_for(|snapshot| snapshot.index >= index) => (),
+            _ = controller.quorum.roles.changed_from(self.role) => (),
+            never = self.serve_heartbeats_while_applying(requests, index) => match never {},
         }
     }
 
@@ -562,7 +582,10 @@ impl Term<'_> {
             // A leader does not remove itself. It transfers leadership, and its successor removes it.
             Some(MembershipChange::Remove(id)) if id == me => drop(driver.try_send(DriverCommand::TransferLeadership)),
             // One change at a time. A rejected one is retried at the next check.
-            Some(change) => drop(driver.call(|reply| DriverCommand::Change(change, reply)).await),
+            Some(change) => {
+                let basis = ChangeBasis { term: self.role.term, voters: members.voters.clone() };
+                let _ = driver.call(|reply| DriverCommand::Change(change, basis, reply)).await;
+            }
         }
         members
     }

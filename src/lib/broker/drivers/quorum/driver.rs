@@ -17,12 +17,15 @@ use crate::broker::state::peers::{Peers, Reachability};
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::controller::SilentBroker;
 use crate::os::FolderDisk;
-use crate::raft::{MembershipChange, MembershipChangeError, Message, NotLeader, Output, Proposed, Quorum, RaftError, Status};
+use crate::raft::{
+    ChangeBasis, DivergenceCause, EntryBasis, MembershipChange, MembershipChangeError, Message, Output, ProposeError, Proposed, Quorum,
+    QuorumReport, RaftError, ReportOrigin, Status,
+};
 use crate::types::{BrokerId, limits};
 use crate::wire::api::k30000_raft::RaftRequest;
 
 use super::applier;
-use super::recovery::Diverged;
+use super::recovery::{self, Diverged};
 use super::roles::{Role, Roles};
 
 /// The length of a Raft tick.
@@ -32,17 +35,8 @@ pub const TICK: Duration = Duration::from_millis(20);
 pub enum DriverCommand {
     /// Process another node's message.
     Receive(Message),
-    /// Propose an entry that is valid only at a given index. Its records may depend on that index: a broker epoch is the index of the
-    /// registration.
-    Propose {
-        entry: Vec<u8>,
-        /// The index that the entry must get.
-        index: u64,
-        /// Receives the entry's position, or an error if it was not proposed.
-        reply: oneshot::Sender<Result<Proposed, ProposeError>>,
-    },
-    /// Return the index that the next proposal would get.
-    NextIndex(oneshot::Sender<u64>),
+    /// Propose an entry, unless the state on which it was decided is out of date.
+    Propose { entry: Vec<u8>, basis: EntryBasis, reply: oneshot::Sender<Result<Proposed, ProposeError>> },
     /// The set of connected or dead peers has changed.
     Reachability(Reachability),
     /// Replace the log up to an index with a snapshot.
@@ -53,30 +47,21 @@ pub enum DriverCommand {
         state: Bytes,
     },
     /// Add, promote or remove a member.
-    Change(MembershipChange, oneshot::Sender<Result<Proposed, MembershipChangeError>>),
+    Change(MembershipChange, ChangeBasis, oneshot::Sender<Result<Proposed, MembershipChangeError>>),
     /// Turn a voter into an observer, which [`Quorum`] calls a learner.
-    Demote(BrokerId, oneshot::Sender<Result<Proposed, MembershipChangeError>>),
+    Demote(BrokerId, ChangeBasis, oneshot::Sender<Result<Proposed, MembershipChangeError>>),
     /// Transfer leadership to another voter.
     TransferLeadership,
     /// Return the quorum's status.
     Status(oneshot::Sender<Status>),
+    /// Return this node's report for another node.
+    Report(oneshot::Sender<QuorumReport>),
+    /// Take another node's report. The reply says whether the report must be renewed.
+    ReceiveReport { peer: BrokerId, origin: ReportOrigin, report: QuorumReport, reply: oneshot::Sender<bool> },
+    /// Withdraw a node's report, or stop waiting for one.
+    ForgetReport(BrokerId),
     /// End the thread.
     Stop,
-}
-
-/// Why an entry was not proposed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProposeError {
-    /// This node is not the leader.
-    NotLeader,
-    /// Raft has used that index for an entry of its own, such as a membership change.
-    IndexTaken,
-}
-
-impl From<NotLeader> for ProposeError {
-    fn from(_: NotLeader) -> Self {
-        ProposeError::NotLeader
-    }
 }
 
 /// Why the driver stopped.
@@ -163,7 +148,7 @@ struct LoopState {
 }
 
 impl Driver {
-    /// Runs until it is stopped, the disk fails, or the cluster turns out to have lost metadata that this node has.
+    /// Runs until it is stopped, the disk fails, or the cluster turns out to lack metadata that this node has.
     pub fn run(mut self) -> Result<(), DriverError> {
         let next_tick = Instant::now() + TICK;
         let mut state =
@@ -171,6 +156,7 @@ impl Driver {
         let mut out = Vec::new();
         loop {
             self.quorum.drain(&mut out)?;
+            self.check_divergence()?;
             self.dispatch_outputs(&mut out, &mut state);
             let mut next = match self.wait(&state) {
                 Ok(command) => Some(command),
@@ -184,9 +170,7 @@ impl Driver {
                     return Ok(());
                 }
                 self.handle(command, &mut state)?;
-                if let Some(divergence) = self.quorum.divergence() {
-                    return Err(Diverged { divergence, data: self.data }.into());
-                }
+                self.check_divergence()?;
                 left -= 1;
                 next = if left > 0 { self.queue.try_recv().ok() } else { None };
             }
@@ -198,6 +182,15 @@ impl Driver {
                 state.next_tick = Instant::now() + TICK;
             }
         }
+    }
+
+    /// Fails if this node's history must not go on. If it can rejoin the cluster by itself, prepares that for the next start.
+    fn check_divergence(&self) -> Result<(), DriverError> {
+        let Some(divergence) = self.quorum.divergence() else { return Ok(()) };
+        if let DivergenceCause::CommittedAlone { .. } = divergence.cause {
+            recovery::mark_outdated(&self.data).map_err(|error| RaftError::Io { error })?;
+        }
+        Err(Diverged { divergence, data: self.data.clone() }.into())
     }
 
     /// Transfers leadership if the applier has stalled. The controller cannot respond then, but Raft heartbeats would prevent an election.
@@ -235,23 +228,37 @@ impl Driver {
                     Err(error) => return Err(error),
                 }
             }
-            DriverCommand::Propose { entry, index, reply } => {
-                let proposed = match self.quorum.next_index() == index {
-                    true => self.quorum.propose(entry).map_err(ProposeError::from),
-                    false => Err(ProposeError::IndexTaken),
-                };
+            DriverCommand::Propose { entry, basis, reply } => {
+                let proposed = self.quorum.propose_on(basis, entry);
                 let _ = reply.send(proposed);
             }
-            DriverCommand::NextIndex(reply) => drop(reply.send(self.quorum.next_index())),
             DriverCommand::Reachability(reachability) => self.update_reachability(reachability, memory),
             DriverCommand::Compact { index, state } => {
                 memory.snapshot_requested = false;
                 self.quorum.compact(index, state)?;
             }
-            DriverCommand::Change(change, reply) => drop(reply.send(self.quorum.change_members(change))),
-            DriverCommand::Demote(node, reply) => drop(reply.send(self.quorum.demote(node))),
+            DriverCommand::Change(change, basis, reply) => {
+                let proposed = match self.quorum.check_change_basis(&basis) {
+                    Ok(()) => self.quorum.change_members(change),
+                    Err(error) => Err(error),
+                };
+                let _ = reply.send(proposed);
+            }
+            DriverCommand::Demote(node, basis, reply) => {
+                let proposed = match self.quorum.check_change_basis(&basis) {
+                    Ok(()) => self.quorum.demote(node),
+                    Err(error) => Err(error),
+                };
+                let _ = reply.send(proposed);
+            }
             DriverCommand::TransferLeadership => _ = self.transfer_leadership(),
             DriverCommand::Status(reply) => drop(reply.send(self.quorum.status())),
+            DriverCommand::Report(reply) => drop(reply.send(self.quorum.report())),
+            DriverCommand::ReceiveReport { peer, origin, report, reply } => {
+                let contradicts = self.quorum.receive_report(peer, origin, report);
+                let _ = reply.send(contradicts);
+            }
+            DriverCommand::ForgetReport(peer) => self.quorum.forget_report(peer),
             DriverCommand::Stop => (),
         }
         Ok(())

@@ -19,7 +19,7 @@ use crate::broker::storage::partitions::{IncompleteLogs, Partitions};
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::Notice;
 use crate::config::{Layers, Settings, TopicConfig};
-use crate::controller::{BrokerRef, Command, LogCondition, Partition, Registration, Reply};
+use crate::controller::{BrokerRef, Command, ControllerError, LogCondition, Partition, Registration, Reply};
 use crate::log::{Log, Shutdown};
 use crate::os::{even_if_full, write_file};
 use crate::types::files::BROKER_EPOCH;
@@ -229,6 +229,9 @@ impl Lifecycle {
         if !others.is_empty() {
             let reasons = others.into_iter().filter_map(|id| Some(format!("; node {id}: {}", self.peers.trouble(id)?)));
             self.partitions.notices().log_once(&Notice::WaitingForQuorum(reasons.collect()));
+        } else if recovery::is_pending(self.partitions.dir().path()) {
+            let reason = "; this node has discarded its metadata, and knows no other voter: start them, and list them in --peers";
+            self.partitions.notices().log_once(&Notice::WaitingForQuorum(reason.to_owned()));
         }
         std::future::pending().await
     }
@@ -268,9 +271,22 @@ impl Lifecycle {
     async fn register(&self, registration: &Registration) -> BrokerRef {
         // A diverged log can reach the index of the registration without containing it.
         let is_applied = || self.metadata.image().broker(registration.broker).is_some_and(|me| me.incarnation == registration.incarnation);
+        // By then, the session of a process that has exited has expired.
+        let mut warn_at = Some(Instant::now() + Duration::from_millis(self.metadata.config().broker_session_ms.saturating_mul(2)));
         loop {
             match self.controller.control(Command::RegisterBroker(registration.clone())).await {
                 Ok(Reply::Registered(Ok(epoch))) if is_applied() => return BrokerRef { broker: registration.broker, epoch },
+                Ok(Reply::Registered(Err(ControllerError::DuplicateRegistration { .. })))
+                    if warn_at.is_some_and(|at| Instant::now() >= at) =>
+                {
+                    warn_at = None;
+                    let node = registration.broker.get();
+                    let event = "duplicate_node_id";
+                    tracing::warn!(
+                        target: "klog::broker", node, %event,
+                        "the node is not ready: another process is registered as node {node}; stop one of them, or use another --node-id"
+                    );
+                }
                 // There is no controller, or this node's previous process is not known to be dead yet.
                 Ok(_) | Err(_) => tokio::time::sleep(RETRY_BACKOFF).await,
             }

@@ -6,7 +6,8 @@
 //! * `client`: sends commands to the controller, wherever it is.
 //! * `lifecycle`: registration, heartbeats and controlled shutdown.
 //! * `membership`, `voters`: automatic and explicit changes of the members.
-//! * `recovery`: what happens after the cluster has lost metadata that this node has.
+//! * `peer_reports`: asks the other nodes for their voters, which may be newer than this node's.
+//! * `recovery`: what happens after the metadata log has split into two histories.
 //! * `restore`: the metadata of a local cluster after a reset or restore.
 
 mod applied_index;
@@ -19,6 +20,7 @@ mod health;
 mod lifecycle;
 mod membership;
 mod pause;
+mod peer_reports;
 mod quarantine;
 mod recovery;
 mod report;
@@ -32,6 +34,8 @@ pub use controller::{BrokerHeartbeat, Controller, HeartbeatReply};
 pub use driver::Unavailable;
 pub use health::HealthCheck;
 pub use lifecycle::{BrokerEndpoints, Lifecycle};
+pub use peer_reports::collect_reports;
+pub use recovery::{discard_if_outdated, is_outdated};
 pub use roles::{Members, Role};
 pub use voters::VoterError;
 
@@ -56,7 +60,7 @@ use crate::broker::config::{ServerConfig, address_text};
 use crate::broker::error::StartError;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::supervisor::{Supervisor, joined};
-use crate::broker::state::metadata::Metadata;
+use crate::broker::state::metadata::{Metadata, must_fetch_metadata};
 use crate::broker::state::peers::Peers;
 use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::controller::BrokerRef;
@@ -129,6 +133,8 @@ impl QuorumHandle {
     ) -> Result<(QuorumHandle, QuorumParts), StartError> {
         let disk = FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
         let voters = match &config.cluster {
+            // Without voters, an empty log waits for a leader's snapshot.
+            Some(_) if must_fetch_metadata(config, data) && !config.has_other_voters() => BTreeSet::new(),
             Some(cluster) => cluster.voters.keys().copied().collect(),
             None => BTreeSet::from([config.node_id]),
         };
@@ -165,6 +171,7 @@ impl QuorumHandle {
             quorum.assume_committed(applied);
         }
         quorum.await_all_voters(STARTUP_WAIT_TICKS);
+        quorum.await_reports(STARTUP_WAIT_TICKS);
         let (driver, driver_queue) = DriverInbox::new();
         let (applier, applier_queue) = channel();
         let (controller, controller_queue) = mpsc::channel(limits::CONTROLLER_REQUESTS_MAX);

@@ -1,14 +1,19 @@
-//! Recovery after a majority of the voters has lost committed metadata: the operator's steps, and the marker that they leave.
+//! Recovery after the metadata log has split into two histories: the operator's steps, and the markers in the data directory.
 //!
 //! The operator chooses one of the two histories, and renames the quorum directory on the nodes of the other. While the renamed directory
 //! exists, the node's partitions count as written under discarded metadata: their leader epochs may have been used for other records.
+//!
+//! A node that acted as the only voter of a cluster with newer voters needs no operator. It marks its quorum directory as outdated, and the
+//! next start renames it.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use crate::os::sync_folder;
-use crate::raft::Divergence;
-use crate::types::files::{DIVERGED_QUORUM, QUORUM};
+use crate::os::{replace_file, sync_folder};
+use crate::raft::{Divergence, DivergenceCause};
+use crate::types::files::{DIVERGED_QUORUM, OUTDATED, QUORUM};
+
+use super::voters::list;
 
 /// The reason why a node stops, with the recovery steps.
 #[derive(Debug)]
@@ -21,27 +26,74 @@ impl std::error::Error for Diverged {}
 
 impl fmt::Display for Diverged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Divergence { leader, commit_index } = self.divergence;
+        let Divergence { peer, commit_index, cause } = &self.divergence;
         let data = std::path::absolute(&self.data).unwrap_or_else(|_| self.data.clone());
-        let quorum = data.join(QUORUM);
-        let quorum = quorum.display();
-        write!(
-            f,
-            "the cluster has lost metadata that this node has: the log of controller {leader} lacks committed entries up to \
-             {commit_index}. A majority of the voters was probably restored from backups. This node has kept all its files.\n\
-             To recover with this node's metadata, and discard the cluster's changes since the restore:\n  \
-             1. Stop all nodes. If several print this message, use the one with the highest entry, and skip steps 2 and 3 on the rest.\n  \
-             2. In the data directory of every other node, run: mv {QUORUM} {DIVERGED_QUORUM}\n  \
-             3. Copy this directory into each of those data directories: {quorum}\n  \
-             4. Start all nodes.\n  \
-             5. If partitions have no leader, run: klog cluster elect --unclean -y\n\
-             To keep the cluster's metadata instead, and lose the topics that only this node knows, run step 2 on this node and start it.\n\
-             In both cases, restart all producers. Replicas that may conflict are renamed with the suffix -stray, never deleted"
-        )
+        match cause {
+            DivergenceCause::LostByMajority => write!(
+                f,
+                "the cluster has lost metadata that this node has: the log of controller {peer} lacks committed entries up to \
+                 {commit_index}. A majority of the voters was probably restored from backups. This node has kept all its files.\n\
+                 To recover with this node's metadata, and discard the cluster's changes since the restore:\n  \
+                 1. Stop all nodes. If several print this message, use the one with the highest entry, and skip steps 2 and 3 on the rest.\n  \
+                 2. In the data directory of every other node, run: mv {QUORUM} {DIVERGED_QUORUM}\n  \
+                 3. Copy this directory into each of those data directories: {}\n  \
+                 4. Start all nodes.\n  \
+                 5. If partitions have no leader, run: klog cluster elect --unclean -y\n\
+                 To keep the cluster's metadata instead, and lose the topics that only this node knows, run step 2 on this node and start it.\n\
+                 In both cases, restart all producers. Replicas that may conflict are renamed with the suffix -stray, never deleted",
+                data.join(QUORUM).display()
+            ),
+            DivergenceCause::OutdatedVoters { newer } => write!(
+                f,
+                "this node has metadata that was committed by outdated voters: according to node {peer}, the voters are now {}, and \
+                 they lack its entries up to {commit_index}. It was probably restored from a backup. It has kept all its files.\n\
+                 To rejoin the cluster, run this in {} and start the node: mv {QUORUM} {DIVERGED_QUORUM}\n\
+                 Replicas that may conflict are then renamed with the suffix -stray, never deleted",
+                list(newer),
+                data.display()
+            ),
+            DivergenceCause::CommittedAlone { newer } => write!(
+                f,
+                "this node was restored or emptied, and has acted as the only voter, but according to node {peer} the voters are {}. \
+                 It rejoins their cluster when it starts again. Replicas that may conflict are renamed with the suffix -stray",
+                list(newer)
+            ),
+            DivergenceCause::OnlyVoterEmptied => write!(
+                f,
+                "this node has founded a new cluster, but node {peer} has the same secret and knows it as the only voter of an earlier one.\n\
+                 To continue the earlier cluster, stop node {peer}, move {data} away, create it again, copy {QUORUM} from the data \
+                 directory of node {peer} into it, and start both nodes.\n\
+                 To keep the new cluster, stop the nodes of the earlier one, or use another secret",
+                data = data.display()
+            ),
+        }
     }
 }
 
-/// Whether the operator has discarded the metadata under which this node's partitions were written.
+/// Marks the quorum directory, so that the next start discards it.
+pub(super) fn mark_outdated(data: &Path) -> io::Result<()> {
+    replace_file(&data.join(QUORUM).join(OUTDATED), b"")
+}
+
+/// Whether the next start discards the metadata and rejoins the cluster.
+pub fn is_outdated(data: &Path) -> bool {
+    data.join(QUORUM).join(OUTDATED).exists()
+}
+
+/// Discards the metadata if it is marked as outdated. Call it before the quorum's files are opened.
+pub fn discard_if_outdated(data: &Path) -> io::Result<()> {
+    if !is_outdated(data) {
+        return Ok(());
+    }
+    // An earlier recovery was interrupted, and its directory is in the way.
+    if is_pending(data) {
+        finish(data)?;
+    }
+    fs::rename(data.join(QUORUM), data.join(DIVERGED_QUORUM))?;
+    sync_folder(data)
+}
+
+/// Whether the metadata under which this node's partitions were written has been discarded.
 pub(super) fn is_pending(data: &Path) -> bool {
     data.join(DIVERGED_QUORUM).exists()
 }

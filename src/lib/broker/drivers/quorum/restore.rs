@@ -17,7 +17,7 @@ use std::path::Path;
 use bytes::Bytes;
 
 use super::entry;
-use crate::controller::{Annotation, Broker, ClusterImage, Partition, Record};
+use crate::controller::{Annotation, Broker, ClusterImage, Partition, Record, stale_entry};
 use crate::os::{FolderDisk, make_private, remove_tree};
 use crate::raft::offline::{self, StoredLog};
 use crate::types::files::{QUORUM, QUORUM_LOG};
@@ -45,8 +45,12 @@ impl StoredMetadata {
     fn replay(log: StoredLog) -> Option<StoredMetadata> {
         let mut image = ClusterImage::default();
         for bytes in log.contents {
-            for record in entry::decode(bytes).ok()? {
-                image.fits(&record).then(|| image.apply(&record))?;
+            let records = entry::decode(bytes).ok()?;
+            for record in stale_entry::resolve(&image, &records).unwrap_or(records) {
+                if !image.fits(&record) {
+                    return None;
+                }
+                image.apply(&record);
             }
         }
         (image.cluster_id() != Uuid::ZERO).then_some(StoredMetadata { image, last: log.last })

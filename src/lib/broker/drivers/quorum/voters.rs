@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::broker::error::ControlError;
 use crate::controller::{Annotation, InternalCommand, QuorumRole};
-use crate::raft::{MembershipChange, MembershipChangeError, Status};
+use crate::raft::{ChangeBasis, MembershipChange, MembershipChangeError, Status};
 use crate::types::BrokerId;
 use crate::wire::error::ErrorCode;
 
@@ -61,10 +61,13 @@ impl ControllerClient {
     /// Fails with `NotController` unless this node is the controller. A controller that is to be removed first transfers its leadership.
     pub(crate) async fn change_voter(&self, id: BrokerId, role: QuorumRole) -> Result<(), VoterError> {
         let _guard = self.quorum.changing_members.lock().await;
+        let term = self.quorum.roles.role().term;
         // Committing the barrier also completes any change that is in progress. A node that has just died will lack this entry, so it does
         // not count as caught up.
         let barrier = self.commit_locally(InternalCommand::Barrier).await?;
-        let voters = self.voters_after(id, role).await?;
+        let status = self.leader_status().await?;
+        let basis = ChangeBasis { term, voters: status.voters.clone() };
+        let voters = self.voters_after(status, id, role)?;
         self.await_majority(&voters, (role == QuorumRole::Voter).then_some(id), barrier).await?;
         if id == self.metadata.node_id() {
             return Err(self.resign().await.into());
@@ -72,8 +75,8 @@ impl ControllerClient {
         // The role is recorded first, so that no later controller undoes the change.
         self.commit_locally(InternalCommand::Annotate(Annotation::QuorumRole(id, role))).await?;
         let proposed = self.quorum.driver.call(|reply| match role {
-            QuorumRole::Voter => DriverCommand::Change(MembershipChange::AddVoter(id), reply),
-            QuorumRole::Observer => DriverCommand::Demote(id, reply),
+            QuorumRole::Voter => DriverCommand::Change(MembershipChange::AddVoter(id), basis, reply),
+            QuorumRole::Observer => DriverCommand::Demote(id, basis, reply),
         });
         let index = match proposed.await {
             Ok(Ok(proposed)) => proposed.index,
@@ -88,8 +91,8 @@ impl ControllerClient {
         if self.leader_status().await?.voters == voters { Ok(()) } else { Err(ControlError::Lost.into()) }
     }
 
-    async fn voters_after(&self, id: BrokerId, role: QuorumRole) -> Result<BTreeSet<BrokerId>, VoterError> {
-        let Status { mut voters, learners, .. } = self.leader_status().await?;
+    fn voters_after(&self, status: Status, id: BrokerId, role: QuorumRole) -> Result<BTreeSet<BrokerId>, VoterError> {
+        let Status { mut voters, learners, .. } = status;
         match role {
             QuorumRole::Voter if !voters.insert(id) => Err(VoterError::AlreadyVoter(id)),
             QuorumRole::Voter if self.metadata.image().broker(id).is_none() => Err(VoterError::Unknown(id)),
@@ -147,6 +150,6 @@ pub(super) fn peers_mismatch(peers: &BTreeSet<BrokerId>, voters: &BTreeSet<Broke
         .then(|| format!("--peers lists {peers}, but the voters are {voters}: it does not change them. Correct --peers, or run {commands}"))
 }
 
-fn list(ids: &BTreeSet<BrokerId>) -> String {
+pub(super) fn list(ids: &BTreeSet<BrokerId>) -> String {
     ids.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(",")
 }

@@ -5,6 +5,7 @@
 //! lost machine never gives this proof: the kernel still accepts connections for the first, and nothing arrives from the others.
 
 mod faults;
+mod other_clusters;
 mod security;
 
 pub use faults::Faults;

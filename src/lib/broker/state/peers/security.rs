@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConnection;
 
@@ -19,6 +20,8 @@ use crate::client::peer::{
 use crate::client::security::{connect_tls_with, invalid_input};
 use crate::types::BrokerId;
 
+use super::IncomingPeer;
+
 /// The security configuration of a node's inter-broker connections.
 #[derive(Default)]
 pub struct PeerSecurity {
@@ -26,6 +29,8 @@ pub struct PeerSecurity {
     tls: Option<Tls>,
     authorizer: String,
     notices: Arc<Notices>,
+    /// See [`Peers::foreign_caller`](super::Peers::foreign_caller).
+    pub(super) foreign_caller: watch::Sender<Option<IncomingPeer>>,
 }
 
 /// The other end of an outgoing connection.
@@ -54,7 +59,7 @@ impl PeerSecurity {
         if let Some(key) = config.key_requesting_inter_broker_tls().filter(|_| config.cluster.is_some() && mode != TlsMode::Require) {
             notices.log_once(&Notice::PeerTlsOptional { key });
         }
-        Ok(PeerSecurity { mode, tls, authorizer: describe(authorizer), notices })
+        Ok(PeerSecurity { mode, tls, authorizer: describe(authorizer), notices, foreign_caller: watch::Sender::default() })
     }
 
     /// Authenticates an outgoing connection. It never falls back from TLS to plaintext.
@@ -101,7 +106,14 @@ impl PeerSecurity {
         me: BrokerId,
         config: &HandshakeConfig,
     ) -> Result<(AcceptedPeer, Option<ServerConnection>), PeerError> {
-        let mut options = AcceptOptions { authorizer: &self.authorizer, ..AcceptOptions::default() };
+        let on_other_cluster = |id: BrokerId, address: &str| {
+            let caller = Some(IncomingPeer { id, address: address.to_owned() });
+            if *self.foreign_caller.borrow() != caller {
+                self.foreign_caller.send_replace(caller);
+            }
+        };
+        let mut options =
+            AcceptOptions { authorizer: &self.authorizer, on_other_cluster: Some(&on_other_cluster), ..AcceptOptions::default() };
         // A plaintext handshake starts with a zero byte, the top of its length.
         let mut first = [0];
         stream.peek(&mut first).await?;

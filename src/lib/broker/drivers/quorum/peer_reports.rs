@@ -1,0 +1,111 @@
+//! The task that asks other nodes for their voters, and passes the reports to the Raft driver.
+//!
+//! A node is asked once when it is reached, and again as long as its report contradicts this node's voters.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::broker::state::peers::{IncomingPeer, Peers};
+use crate::client::peer::PeerError;
+use crate::raft::{QuorumReport, ReportOrigin};
+use crate::types::{BrokerId, Uuid};
+use crate::wire::api::k30020_quorum_report::QuorumReportRequest;
+
+use super::QuorumHandle;
+use super::driver::{DriverCommand, TICK};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause before a report is renewed, or a failed request is repeated.
+const RENEW_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The process that is asked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Target {
+    address: String,
+    /// `None` for a node that has only called this one.
+    incarnation: Option<Uuid>,
+}
+
+/// Whether a node must be asked again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    Settled,
+    Repeat,
+}
+
+/// Runs until dropped.
+pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
+    let mut reachability = peers.reach();
+    let mut callers = peers.callers();
+    let mut foreign_caller = peers.foreign_caller();
+    // A node without a cluster id has no metadata that could be outdated.
+    let cluster = peers.cluster_known().await;
+    let mut asked: BTreeMap<BrokerId, (Target, Outcome)> = BTreeMap::new();
+    loop {
+        let mut targets = BTreeMap::new();
+        // A node of another cluster cannot be connected to. It matters only to a node that may have founded its cluster by mistake.
+        if quorum.roles.members().voters.len() <= 1 {
+            let incoming = [callers.borrow().clone(), Vec::from_iter(foreign_caller.borrow().clone())].concat();
+            for IncomingPeer { id, address } in incoming {
+                targets.insert(id, Target { address, incarnation: None });
+            }
+        }
+        let connected = reachability.borrow().connected.clone();
+        for id in connected {
+            if let Some(address) = peers.called_at(id) {
+                targets.insert(id, Target { address, incarnation: peers.incarnation(id) });
+            }
+        }
+
+        for id in asked.keys().filter(|id| !targets.contains_key(id)) {
+            forget(&quorum, *id).await;
+        }
+        asked.retain(|id, (target, outcome)| targets.get(id) == Some(target) && *outcome == Outcome::Settled);
+        targets.retain(|id, _| !asked.contains_key(id));
+        let outcomes = join_all(targets.iter().map(|(id, target)| ask(&quorum, &peers, cluster, *id, &target.address))).await;
+        let must_repeat = outcomes.contains(&Outcome::Repeat);
+        for ((id, target), outcome) in targets.into_iter().zip(outcomes) {
+            asked.insert(id, (target, outcome));
+        }
+
+        tokio::select! {
+            _ = reachability.changed() => (),
+            _ = callers.changed() => (),
+            _ = foreign_caller.changed() => (),
+            () = tokio::time::sleep(RENEW_INTERVAL), if must_repeat => (),
+        }
+    }
+}
+
+/// Requests a node's report, and passes it to the driver.
+async fn ask(quorum: &QuorumHandle, peers: &Peers, cluster: Uuid, peer: BrokerId, address: &str) -> Outcome {
+    let request = peers.call_any_cluster(peer, address, &QuorumReportRequest {});
+    let (peer_cluster, response) = match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
+        Ok(Ok(received)) => received,
+        failed => {
+            forget(quorum, peer).await;
+            // An older klog closes the connection, because it does not know the request.
+            return if matches!(failed, Ok(Err(PeerError::Ended))) { Outcome::Settled } else { Outcome::Repeat };
+        }
+    };
+    let Ok(report) = QuorumReport::decode(response.report) else {
+        forget(quorum, peer).await;
+        return Outcome::Settled;
+    };
+    let is_same_cluster = peer_cluster == cluster || peer_cluster == Uuid::ZERO;
+    let origin = if is_same_cluster { ReportOrigin::SameCluster } else { ReportOrigin::OtherCluster };
+    match quorum.driver.call(|reply| DriverCommand::ReceiveReport { peer, origin, report, reply }).await {
+        Ok(false) => Outcome::Settled,
+        Ok(true) | Err(_) => Outcome::Repeat,
+    }
+}
+
+/// Retries while the driver's queue is full, because a report that stays behind could keep this node from campaigning.
+async fn forget(quorum: &QuorumHandle, peer: BrokerId) {
+    while quorum.driver.try_send(DriverCommand::ForgetReport(peer)).is_err() {
+        tokio::time::sleep(TICK).await;
+    }
+}
