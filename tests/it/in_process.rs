@@ -114,6 +114,13 @@ impl InProcessCluster {
         nodes
     }
 
+    /// Makes the prepared nodes reach each other at the address that `route` returns for a node and its inter-broker listener.
+    pub fn route_peers(&mut self, route: impl Fn(i32, SocketAddr) -> SocketAddr) {
+        for (number, [_, internal]) in &self.ports {
+            self.voters.insert(id(*number), route(*number, internal.address()).to_string());
+        }
+    }
+
     /// Shrinks the send buffers of client connections so that they fill quickly.
     pub fn shrink_send_buffers(&mut self) {
         self.ports.values_mut().for_each(|[client, _]| client.send_buffer_bytes = Some(4096));

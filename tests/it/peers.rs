@@ -1,5 +1,8 @@
 //! Inter-broker connections: the handshake on the internal listener, detection of dead peers, and fault injection.
 
+mod relay;
+mod silent_links;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::broker::drivers::share::ShareConnection;
 use crate::broker::state::interceptor::AttachedTrace;
+use crate::broker::state::peers::ConnectionNumber;
 use crate::broker::storage::partition::Partition;
 use crate::fault::InjectedErrors;
 
@@ -25,6 +26,8 @@ pub struct WriteCoalescer {
     /// The share sessions that end with the connection. They are here because this is the only handler state that lives as long as the
     /// connection.
     pub share_sessions: Option<ShareConnection>,
+    /// Orders this connection among those of the same peer, if it is an inter-broker connection.
+    pub connection_number: ConnectionNumber,
     /// The trace that this inter-broker connection polls.
     pub trace: Option<AttachedTrace>,
     /// The partitions that request faults fail in the request that is starting.

@@ -163,9 +163,14 @@ fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalesce
     }
     let api = Api::try_from(header.key).map_err(|_| close_connection(cx, CloseReason::UnsupportedApi))?;
     let responder = Responder::new(cx, api, &header, request_bytes);
-    if cx.inside && internal::serves(api) {
-        api.checked_version(version).map_err(|_| Close)?;
-        return internal::begin(cx, responder, body, out, coalescer);
+    if cx.inside {
+        let reply = if internal::serves(api) {
+            api.checked_version(version).map_err(|_| Close)?;
+            internal::begin(cx, responder, body, out, coalescer)?
+        } else {
+            serve(cx, responder, body, out, coalescer)?
+        };
+        return Ok(internal::in_order(cx, api, coalescer.connection_number, reply));
     }
     match Interception::of(cx, responder, &body) {
         None => serve(cx, responder, body, out, coalescer),

@@ -35,9 +35,10 @@ use crate::broker::api::node::Node;
 use crate::broker::api::reply::{Close, PendingResponse, Reply, close_connection};
 use crate::broker::runtime::SHARE_THREAD_AFTER;
 use crate::broker::state::listener::Listener;
+use crate::broker::state::peers::ConnectionNumber;
 use crate::broker::state::tls::Tls;
 use crate::broker::telemetry::notices::{CloseReason, Notices};
-use crate::client::peer::FaultGate;
+use crate::client::peer::{FaultGate, UserTimeout};
 use crate::types::{BrokerId, limits};
 
 use idle_timer::{ClientGone, IdleTimer};
@@ -98,7 +99,13 @@ pub enum Caller {
 }
 
 /// Serves one inter-broker connection until either side closes it.
-pub async fn serve_internal(node: Arc<Node>, stream: Arc<TcpStream>, tls: Option<Box<ServerConnection>>, caller: Caller) {
+pub async fn serve_internal(
+    node: Arc<Node>,
+    stream: Arc<TcpStream>,
+    tls: Option<Box<ServerConnection>>,
+    caller: Caller,
+    number: ConnectionNumber,
+) {
     let (Ok(peer), Ok(local_addr)) = (stream.peer_addr(), stream.local_addr()) else { return };
     let (peer_id, gate) = match caller {
         Caller::Node(id, gate) => (Some(id), gate),
@@ -109,7 +116,7 @@ pub async fn serve_internal(node: Arc<Node>, stream: Arc<TcpStream>, tls: Option
     run(
         cx,
         Transport::new(stream, tls),
-        ConnectionKind::Internal(gate),
+        ConnectionKind::Internal { gate, number, user_timeout: UserTimeout::default() },
         Limits { frame_bytes_max: limits::ANSWER_BYTES_MAX, idle_max: None },
         None,
     )
@@ -132,6 +139,9 @@ async fn run(cx: Context, transport: Transport, kind: ConnectionKind, limits: Li
         frame_bytes_max: limits.frame_bytes_max,
         idle_timer: IdleTimer::new(limits.idle_max),
     };
+    if let ConnectionKind::Internal { number, .. } = connection.kind {
+        connection.coalescer.connection_number = number;
+    }
     if let Err(Disconnect::OutOfMemory) = connection.run().await {
         connection.cx.node.partitions.notices().log_closed(CloseReason::OutOfMemory);
     }
@@ -149,7 +159,11 @@ struct Limits {
 enum ConnectionKind {
     Client,
     /// An inter-broker connection, with the fault gate of its peer.
-    Internal(FaultGate),
+    Internal {
+        gate: FaultGate,
+        number: ConnectionNumber,
+        user_timeout: UserTimeout,
+    },
 }
 
 struct Connection {
@@ -325,10 +339,11 @@ impl Connection {
         if let (ConnectionKind::Client, Some(metrics)) = (&self.kind, &self.cx.node.meter) {
             metrics.sent(self.outbox.waiting());
         }
-        if let ConnectionKind::Internal(gate) = &self.kind
-            && !gate.delay().is_zero()
-        {
-            gate.wait_out_delay(tokio::time::Instant::now()).await;
+        if let ConnectionKind::Internal { gate, user_timeout, .. } = &mut self.kind {
+            user_timeout.raise(self.transport.socket(), self.outbox.waiting() as u64);
+            if !gate.delay().is_zero() {
+                gate.wait_out_delay(tokio::time::Instant::now()).await;
+            }
         }
         loop {
             match self.transport.send(&mut self.outbox) {
@@ -362,7 +377,7 @@ impl Connection {
     async fn wait_for_faults(&mut self) {
         match &mut self.kind {
             ConnectionKind::Client => self.cx.node.peers.faults().pass_clients().await,
-            ConnectionKind::Internal(gate) => gate.pass().await,
+            ConnectionKind::Internal { gate, .. } => gate.pass().await,
         }
     }
 

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::rustls::ServerConnection;
 
 use crate::broker::api::node::Node;
-use crate::broker::state::peers::IncomingPeer;
+use crate::broker::state::peers::{ConnectionNumber, IncomingPeer};
 use crate::client::peer::{PeerConnectionClass, enable_dead_peer_detection};
 use crate::os::Acceptor;
 
@@ -25,7 +25,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 pub async fn listen(mut listener: Acceptor, node: Arc<Node>) {
     let mut pending = PendingConnections::default();
     let mut serving = JoinSet::new();
-    loop {
+    for number in (0..).map(ConnectionNumber) {
         while serving.try_join_next().is_some() {}
         let Ok((mut stream, from)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
@@ -37,7 +37,7 @@ pub async fn listen(mut listener: Acceptor, node: Arc<Node>) {
             supervisor
                 .connection(Box::pin(async move {
                     let Some((tls, caller, incoming)) = slot.during(Box::pin(handshake(&node, &mut stream))).await else { return };
-                    let serving = connection::serve_internal(Arc::clone(&node), Arc::new(stream), tls, caller);
+                    let serving = connection::serve_internal(Arc::clone(&node), Arc::new(stream), tls, caller, number);
                     match incoming {
                         Some(peer) => node.peers.track_incoming(peer, serving).await,
                         None => serving.await,

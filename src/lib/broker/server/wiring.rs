@@ -23,7 +23,7 @@ use crate::broker::state::fetch_sessions::FetchSessions;
 use crate::broker::state::interceptor::Interceptor;
 use crate::broker::state::listener::{Listener, token_validators};
 use crate::broker::state::metadata::{Metadata, random_id};
-use crate::broker::state::peers::{PeerSecurity, Peers};
+use crate::broker::state::peers::{Deadlines, PeerSecurity, Peers};
 use crate::broker::state::quotas::Quotas;
 use crate::broker::state::request_memory::RequestMemory;
 use crate::broker::storage::disk::Disk;
@@ -54,6 +54,7 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
     let (quorum, parts) = QuorumHandle::open(&config, incarnation, settings.quorum_election_ms, dir.path())?;
     let partitions = Partitions::new(config.node_id, Arc::clone(&dir));
     peers.clocks = Arc::clone(&partitions.faults().clocks);
+    peers.deadlines = Deadlines::read(&config.settings, &settings);
     peers.security = PeerSecurity::load(&config, authorizer.as_ref(), partitions.shared_notices()).map_err(StartError::Tls)?;
     let mut seed = [0; 8];
     getrandom::fill(&mut seed).expect("the system always has randomness");

@@ -44,6 +44,10 @@ pub(crate) enum Incident {
     DeadLettersBlocked { group: GroupId, tp: TopicPartition, topic: String, why: String },
     #[error("aborted the transaction of '{id:.255}': it was open for longer than transaction.timeout.ms ({timeout_ms})")]
     TransactionTimedOut { id: TransactionalId, timeout_ms: i32 },
+    #[error("replacing the connection to node {peer} for {purpose}: no response in time; check that node and any proxy on the way")]
+    ConnectionStalled { peer: BrokerId, purpose: &'static str },
+    #[error("rejected a late {api} request from node {peer}, which has replaced the connection that carried it")]
+    LateRequest { peer: BrokerId, api: &'static str },
     /// Omits the user name, because it may be a password that was typed into the wrong field.
     #[error("authentication from {} failed: wrong user name or password", host.trim_start_matches('/'))]
     WrongPassword { host: Arc<str> },
@@ -67,6 +71,8 @@ impl Incident {
             Incident::MemberRemoved { .. } => (Level::WARN, "member_removed"),
             Incident::DeadLettersBlocked { .. } => (Level::WARN, "dead_letters_blocked"),
             Incident::TransactionTimedOut { .. } => (Level::WARN, "transaction_timeout"),
+            Incident::ConnectionStalled { .. } => (Level::WARN, "connection_stalled"),
+            Incident::LateRequest { .. } => (Level::INFO, "late_request"),
             Incident::WrongPassword { .. } => (Level::WARN, "authentication_failed"),
             Incident::AuthenticationFailed { .. } => (Level::WARN, "authentication_failed"),
         }

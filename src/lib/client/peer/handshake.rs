@@ -16,6 +16,7 @@
 //! | Version | Adds |
 //! |---|---|
 //! | 2 | Version ranges, `Verdict::authorizer`, the outcome `TLS_REQUIRED` |
+//! | 3 | The listener rejects late markers and forwarded requests from a connection that the dialer has replaced |
 
 use std::fmt;
 use std::io;
@@ -35,7 +36,7 @@ use crate::wire::codec::{DecodeError, Reader, Version, Wire, Writer, message};
 
 const MAGIC: &str = "klog";
 /// The protocol versions that this build supports.
-const VERSIONS: RangeInclusive<i16> = 1..=2;
+const VERSIONS: RangeInclusive<i16> = 1..=3;
 const NONCE_LEN: usize = 32;
 const ACCEPTED: i8 = 0;
 /// The rejection code for a connection that lacks TLS. It is numbered after the codes of [`HandshakeError`].
@@ -441,7 +442,7 @@ mod tests {
     #[tokio::test]
     async fn a_listener_accepts_any_overlapping_version_range() {
         for (version, version_max, expected) in
-            [(1, 0, ACCEPTED), (1, 9, ACCEPTED), (2, 9, ACCEPTED), (3, 9, HandshakeError::Version.code())]
+            [(1, 0, ACCEPTED), (1, 9, ACCEPTED), (2, 9, ACCEPTED), (4, 9, HandshakeError::Version.code())]
         {
             let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), config(2, 7, "s"));
             let dialing = async {
@@ -458,7 +459,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_dialer_uses_the_highest_common_version() {
-        for (version_min, version_max, expected) in [(0, 0, Some(1)), (1, 2, Some(2)), (2, 9, Some(2)), (3, 9, None)] {
+        for (version_min, version_max, expected) in [(0, 0, Some(1)), (1, 2, Some(2)), (2, 9, Some(3)), (4, 9, None)] {
             let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), config(1, 7, "s"));
             let accepting = async {
                 let hello = receive(&mut theirs).await.expect("a hello");

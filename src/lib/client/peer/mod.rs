@@ -3,11 +3,15 @@
 mod connection;
 mod fault;
 mod handshake;
+mod progress;
+mod socket;
 
-pub use connection::{PeerConnection, enable_dead_peer_detection};
+pub use connection::PeerConnection;
 pub use fault::{Fault, FaultGate};
 pub(crate) use handshake::{AcceptOptions, PeerInfo, accept, connect_to, initiate};
 pub use handshake::{AcceptedPeer, DialedPeer, HandshakeConfig, Secret, admit, dial};
+pub(crate) use socket::UserTimeout;
+pub use socket::enable_dead_peer_detection;
 
 use std::io;
 

@@ -9,6 +9,8 @@ use crate::broker::api::context::Context;
 use crate::broker::api::handlers::k30009_maintain_logs;
 use crate::broker::api::reply::{Close, Reply, Responder};
 use crate::broker::drivers::quorum::{DriverCommand, handle_control};
+use crate::broker::state::peers::{ConnectionNumber, RequestOrder};
+use crate::broker::telemetry::incidents::Incident;
 use crate::fault::FaultSpec;
 use crate::raft::Message;
 use crate::wire::api::Api;
@@ -103,6 +105,20 @@ pub fn begin(
         }
         _ => Err(Close),
     }
+}
+
+/// Makes a node's request that has not started yet close its connection instead, if the node has replaced that connection.
+pub fn in_order(cx: &Arc<Context>, api: Api, connection: ConnectionNumber, reply: Reply) -> Reply {
+    let Some(peer) = cx.peer.filter(|_| RequestOrder::applies_to(api)) else { return reply };
+    let Reply::Pending(request) = reply else { return reply };
+    let node = Arc::clone(&cx.node);
+    Reply::Pending(Box::pin(async move {
+        let Some(result) = node.peers.request_order.run(peer, api, connection, request).await else {
+            node.partitions.notices().log_incident(&Incident::LateRequest { peer, api: api.name() });
+            return Err(Close);
+        };
+        result
+    }))
 }
 
 /// The throttle time in a Forward response is meant for the client, and must not mute the connection between the nodes.

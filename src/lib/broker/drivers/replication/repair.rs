@@ -27,7 +27,6 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 /// Failing reads trigger a check at most this often.
 const POLL_EVERY_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
-const PEER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A repair goes ahead after this long without a controller.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(2);
 /// A Fetch version that names topics by id, and still has the top-level `replica_id` field.
@@ -134,8 +133,7 @@ impl Replicator {
     /// Reads from any replica, which verifies the batches first. An older broker serves the request like a consumer's.
     pub(super) async fn read_from_peer(&self, partition: &Partition, peer: BrokerId, from: Offset) -> Option<PeerRead> {
         let request = FetchRequest::for_repair(partition.tp(), partition.topic_id(), from);
-        let response =
-            timeout(PEER_TIMEOUT, self.peers.call(peer, PeerConnectionClass::Control, FETCH_VERSION, &request)).await.ok()?.ok()?;
+        let response = self.peers.call(peer, PeerConnectionClass::Control, FETCH_VERSION, &request).await.ok()?;
         let read = response.responses.into_iter().next()?.partitions.into_iter().next()?;
         let batches = read.records.bytes().cloned().unwrap_or_default();
         match ErrorCode::from(read.error_code) {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::join_all;
 
@@ -17,7 +16,6 @@ use crate::wire::error::ErrorCode;
 
 use super::ShareService;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Keeps a request and its response far below the frame limit, even with the largest snapshots.
 pub(super) const OPERATIONS_PER_REQUEST_MAX: usize = 256;
 const LIST_OFFSETS_VERSION: i16 = 7;
@@ -93,7 +91,7 @@ impl ShareService {
     }
 
     pub(super) async fn call<R: ApiRequest>(&self, to: BrokerId, version: i16, request: &R) -> Option<R::Response> {
-        let call = tokio::time::timeout(REQUEST_TIMEOUT, self.peers.call_dedicated(to, version, request));
-        self.groups.runtime.metadata.unless_fenced(to, Box::pin(call)).await?.ok()?.ok()
+        let call = self.peers.call_dedicated(to, version, request);
+        self.groups.runtime.metadata.unless_fenced(to, Box::pin(call)).await?.ok()
     }
 }

@@ -9,7 +9,6 @@ mod verify;
 mod write_markers;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::broker::error::Unavailable;
 use crate::broker::state::peers::Peers;
@@ -28,9 +27,6 @@ use super::groups::GroupService;
 
 pub use add_partitions::{InTxn, partitions_of, producer_of};
 pub use verify::producer_error_code;
-
-/// The timeout of a request to another broker.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The transaction coordinators of one node, and its queues of transaction requests to other nodes.
 #[derive(Clone, Default)]
@@ -75,8 +71,7 @@ impl TxnService {
 
     /// Sends a request to a partition leader or coordinator. Returns `None` on an error or timeout, and as soon as that broker is fenced.
     async fn call_broker<R: Request>(&self, to: BrokerId, class: PeerConnectionClass, version: i16, request: &R) -> Option<R::Response> {
-        let call = tokio::time::timeout(REQUEST_TIMEOUT, self.peers.call(to, class, version, request));
-        self.runtime.metadata.unless_fenced(to, call).await?.ok()?.ok()
+        self.runtime.metadata.unless_fenced(to, self.peers.call(to, class, version, request)).await?.ok()
     }
 
     /// Returns the coordinator of a transactional id, according to this node's metadata.

@@ -147,7 +147,7 @@ async fn send_queued(service: Arc<TxnService>, to: BrokerId) {
     while let Some(queued) = service.transactions.markers.take(to) {
         let (markers, senders): (Vec<_>, Vec<_>) = queued.into_iter().unzip();
         let request = WriteTxnMarkersRequest { markers };
-        // Without a response, the markers are retried. A duplicate marker is not written again.
+        // Without a response, the markers are retried. The leader rejects this request if it arrives after that retry.
         let sent = service.call_broker(to, PeerConnectionClass::Markers, VERSION, &request).await;
         let mut results = sent.map(|response| response.markers).unwrap_or_default().into_iter();
         for (sender, sent) in senders.into_iter().zip(&request.markers) {

@@ -4,11 +4,15 @@
 //! connection is reset and the reconnect is refused. Together these prove that the peer is dead. A paused process, a network partition or a
 //! lost machine never gives this proof: the kernel still accepts connections for the first, and nothing arrives from the others.
 
+mod deadlines;
 mod faults;
 mod other_clusters;
+mod order;
 mod security;
 
+pub use deadlines::Deadlines;
 pub use faults::Faults;
+pub use order::{ConnectionNumber, RequestOrder};
 pub use security::PeerSecurity;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,6 +79,8 @@ pub struct Peers {
     faults: Faults,
     pub(crate) security: PeerSecurity,
     pub(crate) clocks: Arc<PeerClocks>,
+    pub(crate) deadlines: Deadlines,
+    pub(crate) request_order: RequestOrder,
 }
 
 /// The address and connection history of one peer.
@@ -122,6 +128,8 @@ impl Peers {
             faults: Faults::default(),
             security: PeerSecurity::default(),
             clocks: Arc::default(),
+            deadlines: Deadlines::default(),
+            request_order: RequestOrder::default(),
         }
     }
 
@@ -258,7 +266,8 @@ impl Peers {
 
     /// Sends a request and waits for the response, connecting first if necessary. Records in the response are slices of its frame.
     ///
-    /// There is no timeout. The caller must set one, because a paused peer never responds.
+    /// Fails with [`PeerError::TimedOut`] if the connection makes no progress, which a slow link still does. A caller may give up sooner. In
+    /// both cases the next request gets a new connection.
     pub async fn call<R: Request>(
         &self,
         to: BrokerId,
@@ -266,25 +275,38 @@ impl Peers {
         version: i16,
         request: &R,
     ) -> Result<R::Response, PeerError> {
-        self.connection(to, class).await?.call(version, request).await
+        self.call_on((to, class, None), version, request).await
     }
 
     /// Like [`Peers::call`], on a connection that only this API uses. An older node closes it if it does not know the API, and no other
     /// request is affected.
     pub(crate) async fn call_dedicated<R: ApiRequest>(&self, to: BrokerId, version: i16, request: &R) -> Result<R::Response, PeerError> {
-        let link = self.links.locked().entry((to, PeerConnectionClass::Forward, Some(R::API))).or_default().clone();
-        self.connect(link, to, PeerConnectionClass::Forward).await?.call(version, request).await
+        self.call_on((to, PeerConnectionClass::Forward, Some(R::API)), version, request).await
     }
 
-    async fn connection(&self, to: BrokerId, class: PeerConnectionClass) -> Result<Arc<PeerConnection>, PeerError> {
-        self.connect(self.link(to, class), to, class).await
+    async fn call_on<R: ApiRequest>(&self, key: LinkKey, version: i16, request: &R) -> Result<R::Response, PeerError> {
+        let connection = self.connection(key).await?;
+        let timeout = if deadlines::is_irreplaceable(key, &connection) { self.deadlines.timeout(key) } else { Duration::MAX };
+        tokio::time::timeout(timeout, connection.call(version, request)).await.map_err(|_| PeerError::TimedOut)?
     }
 
-    async fn connect(&self, link: Arc<Link>, to: BrokerId, class: PeerConnectionClass) -> Result<Arc<PeerConnection>, PeerError> {
+    /// Returns a usable connection. The timeout includes the wait for the attempts of other callers.
+    async fn connection(&self, key: LinkKey) -> Result<Arc<PeerConnection>, PeerError> {
+        tokio::time::timeout(PERSISTENT_CONNECT_TIMEOUT, self.connect(key)).await.map_err(|_| PeerError::TimedOut)?
+    }
+
+    async fn connect(&self, key: LinkKey) -> Result<Arc<PeerConnection>, PeerError> {
+        let (to, class, _) = key;
+        let link = self.links.locked().entry(key).or_default().clone();
         let mut open = link.open.lock().await;
-        if let Some(connection) = open.as_ref().filter(|connection| !connection.has_ended()) {
+        if let Some(connection) = &*open
+            && !connection.has_ended()
+            && !self.retire_if_blocked(key, connection)
+        {
             return Ok(connection.clone());
         }
+        // Requests that still wait on a retired connection keep it open.
+        *open = None;
         // While the persistent connection is up, reuse its resolved address. DNS may be slow or down.
         let is_connected = self.reach.borrow().connected.contains(&to);
         let resolved_address = self.known().get(&to).and_then(|known| known.resolved_address).filter(|_| is_connected);
@@ -294,6 +316,7 @@ impl Peers {
             self.dial(&address, resolved_address, to, class, if is_connected { PERSISTENT_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT })
                 .await?,
         );
+        self.enforce_deadline(key, &connection);
         *open = Some(connection.clone());
         Ok(connection)
     }
@@ -318,7 +341,8 @@ impl Peers {
                 .await
                 .map(|(connection, info)| (connection, info, resolved_address))
         };
-        let (connection, info, resolved_address) = tokio::time::timeout(timeout, dialing).await.map_err(|_| PeerError::TimedOut)??;
+        let (mut connection, info, resolved_address) = tokio::time::timeout(timeout, dialing).await.map_err(|_| PeerError::TimedOut)??;
+        connection.protocol_version = info.version;
         if let Some(known) = self.known().get_mut(&to) {
             known.incarnation = info.incarnation;
             if class == PeerConnectionClass::Raft {
@@ -342,9 +366,9 @@ impl Peers {
             // A handshake takes three times as long as a ping. Finish it in the background, or pings to a distant peer would never get past
             // it.
             let peers = Arc::clone(self);
-            spawn_isolated("a connection attempt", async move { drop(peers.connection(id, PeerConnectionClass::Ping).await) });
+            spawn_isolated("a connection attempt", async move { drop(peers.connection((id, PeerConnectionClass::Ping, None)).await) });
         }
-        result.is_err() || matches!(result, Ok(Ok(_)))
+        matches!(result, Err(_) | Ok(Ok(_) | Err(PeerError::TimedOut)))
     }
 
     /// Learns the time of each peer from a new handshake. The clock of a peer that has exited no longer counts.
@@ -450,10 +474,12 @@ impl Peers {
 
     /// Publishes a persistent connection and waits until it closes.
     async fn hold_connection(&self, to: BrokerId, connection: PeerConnection) {
+        let key = (to, PeerConnectionClass::Raft, None);
         let connection = Arc::new(connection);
+        self.enforce_deadline(key, &connection);
         *self.link(to, PeerConnectionClass::Raft).open.lock().await = Some(connection.clone());
         self.set_reach(|reach| reach.dead.remove(&to) | reach.connected.insert(to));
-        connection.ended().await;
+        self.ping_until_closed(key, &connection).await;
         self.set_reach(|reach| reach.connected.remove(&to));
     }
 

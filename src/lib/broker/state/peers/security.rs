@@ -28,7 +28,7 @@ pub struct PeerSecurity {
     mode: TlsMode,
     tls: Option<Tls>,
     authorizer: String,
-    notices: Arc<Notices>,
+    pub(super) notices: Arc<Notices>,
     /// See [`Peers::foreign_caller`](super::Peers::foreign_caller).
     pub(super) foreign_caller: watch::Sender<Option<IncomingPeer>>,
 }
