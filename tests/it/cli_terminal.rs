@@ -178,6 +178,18 @@ fn foreground_cluster_shows_node_state() {
 }
 
 #[test]
+fn broker_that_got_replicas_during_the_prompt_is_not_unregistered() {
+    let sandbox = Sandbox::with_nodes(3);
+    let mut prompt = Terminal::start(sandbox.command(&["cluster", "unregister", "3"]));
+    prompt.wait_for_text("[y/N]");
+    sandbox.run("topic create t --assign 3:1").assert_success();
+    sandbox.cluster("stop 3").assert_success();
+    prompt.press("y\n");
+    prompt.wait_for_text("broker 3 still has replicas of 1 topic");
+    assert_eq!(prompt.wait(), Some(1));
+}
+
+#[test]
 fn confirmation_is_void_if_the_state_changed_during_the_prompt() {
     let sandbox = Sandbox::with_nodes(2);
     let klog = |words: &str| match words.strip_prefix("produce ") {

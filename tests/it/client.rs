@@ -1,5 +1,7 @@
 //! The client library against a klog node: producer, consumer, groups and admin.
 
+mod stale_requests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};

@@ -45,9 +45,18 @@ impl ProxiedNode {
 
     /// With `advertised`, clients must map that address to the proxy's.
     pub fn advertising(advertised: Option<&str>) -> ProxiedNode {
+        ProxiedNode::launch(advertised, &[])
+    }
+
+    /// Passes `arguments` to `klog serve`.
+    pub fn with_arguments(arguments: &[&str]) -> ProxiedNode {
+        ProxiedNode::launch(None, arguments)
+    }
+
+    fn launch(advertised: Option<&str>, arguments: &[&str]) -> ProxiedNode {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let node = Node::start_with(&["--advertise", advertised.unwrap_or(&address)]);
+        let node = Node::start_with(&[&["--advertise", advertised.unwrap_or(&address)], arguments].concat());
         let hooks = Arc::<Hooks>::default();
         let is_disconnected = Arc::<AtomicBool>::default();
         let mocks = Arc::<Mocks>::default();

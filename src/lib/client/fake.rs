@@ -16,6 +16,7 @@ use crate::wire::api::k02_list_offsets::{
     ListOffsetsRequest, ListOffsetsResponse, ResponsePartition as ListedPartition, ResponseTopic as ListedTopic,
 };
 use crate::wire::api::k03_metadata::{MetadataResponse, ResponseBroker, ResponsePartition, ResponseTopic};
+use crate::wire::api::k08_offset_commit::{OffsetCommitResponse, ResponsePartition as CommittedPartition, ResponseTopic as CommittedTopic};
 use crate::wire::api::k10_find_coordinator::{FindCoordinatorResponse, ResponseCoordinator};
 use crate::wire::api::k11_join_group::{JoinGroupResponse, ResponseMember};
 use crate::wire::api::k13_leave_group::LeaveGroupResponse;
@@ -24,6 +25,7 @@ use crate::wire::api::k17_sasl_handshake::SaslHandshakeResponse;
 use crate::wire::api::k18_api_versions::{ApiVersionsResponse, ResponseApiKey};
 use crate::wire::api::k22_init_producer_id::InitProducerIdResponse;
 use crate::wire::api::k24_add_partitions_to_txn::{AddPartitionsToTxnResponse, ResponseResultsByPartition, ResponseTopic as JoinedTopic};
+use crate::wire::api::k25_add_offsets_to_txn::AddOffsetsToTxnResponse;
 use crate::wire::api::k26_end_txn::EndTxnResponse;
 use crate::wire::api::k36_sasl_authenticate::SaslAuthenticateResponse;
 use crate::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
@@ -186,6 +188,12 @@ impl FakeBroker {
                 let members = vec![ResponseMember { metadata, ..<_>::default() }];
                 JoinGroupResponse { error_code, skip_assignment: true, members, ..<_>::default() }.put(v, out);
             }
+            ApiKey::OffsetCommit => {
+                let partitions = vec![CommittedPartition { partition_index: 0, error_code }];
+                let topic = CommittedTopic { name: "t".to_owned(), topic_id, partitions };
+                OffsetCommitResponse { topics: vec![topic], ..<_>::default() }.put(v, out);
+            }
+            ApiKey::AddOffsetsToTxn => AddOffsetsToTxnResponse { error_code, ..<_>::default() }.put(v, out),
             ApiKey::LeaveGroup => LeaveGroupResponse { error_code, ..<_>::default() }.put(v, out),
             ApiKey::SyncGroup => SyncGroupResponse { error_code, ..<_>::default() }.put(v, out),
             ApiKey::InitProducerId => InitProducerIdResponse { error_code, ..<_>::default() }.put(v, out),

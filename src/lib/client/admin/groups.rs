@@ -410,6 +410,18 @@ impl Admin {
         self.client.commit_offsets(group, &Membership::default(), offsets, &TopicIds::new(), retention).await
     }
 
+    /// Like [`Admin::commit_group_offsets`], for offsets that belong to the topics `ids`. Brokers with OffsetCommit v10 reject those of a
+    /// topic that was recreated.
+    #[cfg(feature = "console")]
+    pub(crate) async fn commit_group_offsets_by_id(
+        &self,
+        group: &str,
+        offsets: &[(TopicPartition, CommittedOffset)],
+        ids: &TopicIds,
+    ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
+        self.client.commit_offsets(group, &Membership::default(), offsets, ids, None).await
+    }
+
     /// Deletes groups that have no members.
     pub async fn delete_groups(&self, groups: &[String]) -> Result<ItemResults<String, ()>, ClientError> {
         let delete = async |group: &String| {

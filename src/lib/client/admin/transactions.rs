@@ -1,6 +1,7 @@
 //! Admin calls that list and describe transactions and producers, and abort hanging transactions.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::{Admin, BrokerErrors, ClientError, ItemResults, indexes_by_topic, parse_partition};
@@ -178,29 +179,54 @@ impl Admin {
     /// Aborts a hanging transaction by writing an abort marker directly to one partition (KIP-664).
     ///
     /// Use it only for a transaction that no coordinator knows, which would otherwise block `read_committed` consumers forever.
+    ///
+    /// The marker would also abort the producer's next transaction, so it is retried only while this one is still open.
     pub async fn abort_in_partition(&self, tp: &TopicPartition, producer: &ActiveProducer) -> Result<(), ClientError> {
-        let build = |_: &[(TopicPartition, ())]| WriteTxnMarkersRequest {
-            markers: vec![RequestMarker {
-                producer_id: producer.id.get(),
-                producer_epoch: producer.epoch.get(),
-                transaction_result: false,
-                topics: vec![MarkerTopic {
-                    name: tp.topic.as_str().to_owned(),
-                    partition_indexes: vec![tp.partition.get()],
-                    ..MarkerTopic::default()
-                }],
-                coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
-                ..RequestMarker::default()
-            }],
+        let topic = MarkerTopic { name: tp.topic.to_string(), partition_indexes: vec![tp.partition.get()], ..MarkerTopic::default() };
+        let marker = RequestMarker {
+            producer_id: producer.id.get(),
+            producer_epoch: producer.epoch.get(),
+            transaction_result: false,
+            topics: vec![topic],
+            coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
+            ..RequestMarker::default()
         };
-        let parse = |response: WriteTxnMarkersResponse| {
-            let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
-            let codes = topics.flat_map(|topic| topic.partitions).map(|partition| partition.error_code);
-            codes.map(|code| (tp.clone(), ClientError::check(|| tp.to_string(), code, None))).collect()
+        let request = WriteTxnMarkersRequest { markers: vec![marker] };
+        let was_sent = AtomicBool::new(false);
+        let attempt = || async {
+            if was_sent.load(Ordering::Relaxed) && !self.is_still_open(tp, producer).await? {
+                return Ok(());
+            }
+            let leader = self.current_leader(tp).await?;
+            was_sent.store(true, Ordering::Relaxed);
+            let response = self.client.request(Target::Broker(leader), &request).total_timeout(self.timeout).send().await?;
+            ClientError::check_item(|| tp.to_string(), marker_error(&response).map(|code| (code, None)))
         };
-        let checked = self.client.send_to_leaders(&[(tp.clone(), ())], Effect::Write, self.timeout, build, parse).await?;
-        checked.into_iter().try_for_each(|(_, checked)| checked)
+        let aborted = self.client.retry("WriteTxnMarkers", attempt).await;
+        aborted.map_err(|error| error.in_doubt_if(was_sent.into_inner()))
     }
+
+    /// Returns whether the transaction that `producer` had open when it was described is still open.
+    async fn is_still_open(&self, tp: &TopicPartition, producer: &ActiveProducer) -> Result<bool, ClientError> {
+        let mut active = Vec::new();
+        for (_, found) in self.describe_producers(std::slice::from_ref(tp)).await? {
+            active.extend(found?);
+        }
+        Ok(active.iter().any(|now| now.id == producer.id && now.open_from == producer.open_from))
+    }
+
+    async fn current_leader(&self, tp: &TopicPartition) -> Result<BrokerId, ClientError> {
+        let topic = self.client.refresh_topic(&tp.topic, false).await?;
+        let Some(partition) = topic.partition(tp.partition) else {
+            return Err(ClientError::UnknownPartition { tp: tp.clone(), partitions_count: topic.partitions.len() });
+        };
+        partition.leader.ok_or_else(|| ClientError::NoLeader { tp: tp.clone() })
+    }
+}
+
+/// Returns the result of a request for one marker in one partition.
+fn marker_error(response: &WriteTxnMarkersResponse) -> Option<i16> {
+    Some(response.markers.first()?.topics.first()?.partitions.first()?.error_code)
 }
 
 fn is_ended(state: &str) -> bool {

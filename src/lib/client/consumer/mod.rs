@@ -2,6 +2,7 @@
 //!
 //! The caller, the fetcher task (`fetcher.rs`) and the heartbeat task (`group/`) communicate through the state in `state.rs`.
 
+mod commit;
 mod epochs;
 mod fetch_session;
 mod fetched;
@@ -29,12 +30,10 @@ pub(crate) use crate::wire::consumer_protocol as protocol;
 use super::admin::Membership;
 use super::{Client, ClientError, Cluster, CommittedOffset, ErrorCode, GroupMetadata, OffsetSpec};
 use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs};
+use commit::Commit;
 use fetcher::Fetcher;
 use group::Subscribed;
 use state::Shared;
-
-/// How long a commit that was rejected with STALE_MEMBER_EPOCH waits for the new epoch.
-const NEW_EPOCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of an offset commit for each partition.
 pub type CommitResults = Vec<(TopicPartition, Result<(), ClientError>)>;
@@ -457,40 +456,22 @@ impl Consumer {
 
     /// Like [`Consumer::commit`], but returns a result for each partition. The future does not borrow the consumer, so it can run
     /// concurrently with polling.
+    ///
+    /// If the group takes a partition from this member after the call, its offset is not sent any more, even if the partition comes back.
+    /// It then fails with [`ErrorCode::IllegalGeneration`], or [`ErrorCode::StaleMemberEpoch`] with the consumer protocol. Concurrent
+    /// commits of one partition may take effect in any order, so finish or drop one before you start the next.
     pub fn commit_each(
         &self,
         offsets: &[(TopicPartition, CommittedOffset)],
     ) -> impl Future<Output = Result<CommitResults, ClientError>> + Send + use<> {
-        let (client, shared, is_subscribed) = (self.client.clone(), Arc::clone(&self.shared), self.group.is_some());
-        let cluster = client.cluster();
-        let ids = self.shared.state().topic_ids(offsets.iter().map(|(tp, _)| tp), &cluster);
-        // Brokers before OffsetCommit v10 would apply these offsets to the recreated topic.
-        let (rejected, offsets): (Vec<_>, Vec<_>) =
-            offsets.iter().cloned().partition(|(tp, _)| cluster.is_recreated(&tp.topic, ids.get(tp).copied()));
-        let reject = |(tp, _): (TopicPartition, _)| (tp.clone(), Err(ClientError::broker(tp.to_string(), ErrorCode::UnknownTopicId, None)));
-        let rejected: CommitResults = rejected.into_iter().map(reject).collect();
-        async move {
-            if offsets.is_empty() {
-                return Ok(rejected);
-            }
-            loop {
-                let epoch_changed = shared.epoch_changed.notified();
-                let membership = commit_identity(&shared, is_subscribed)?;
-                let results = client.commit_offsets(group_id(&shared)?, &membership, &offsets, &ids, None).await?;
-                let is_stale = |error: &ClientError| error.code() == Some(ErrorCode::StaleMemberEpoch);
-                let stale = results.iter().any(|(_, result)| result.as_ref().is_err_and(is_stale));
-                // The coordinator has bumped the member epoch, and its heartbeat response is in flight (KIP-848).
-                if !stale || tokio::time::timeout(NEW_EPOCH_TIMEOUT, epoch_changed).await.is_err() {
-                    return Ok(results.into_iter().chain(rejected).collect());
-                }
-            }
-        }
+        Commit::new(&self.client, &self.shared, self.group.is_some(), offsets).send()
     }
 
     /// Returns the current group membership, for [`Producer::send_offsets`](super::Producer::send_offsets). Fails if `group.id` is not
     /// set, or if the consumer has subscribed but is not currently a member.
     pub fn group_metadata(&self) -> Result<GroupMetadata, ClientError> {
-        Ok(GroupMetadata { group: self.group_id()?.to_owned(), membership: commit_identity(&self.shared, self.group.is_some())? })
+        let membership = commit_identity(&self.shared, &self.shared.membership(), self.group.is_some())?;
+        Ok(GroupMetadata { group: self.group_id()?.to_owned(), membership })
     }
 
     /// Fetches the partitions' end offsets: the last stable offset with `read_committed`, otherwise the high watermark.
@@ -531,12 +512,11 @@ fn group_id(shared: &Shared) -> Result<&str, ClientError> {
 
 /// Returns the identity for a commit. A subscribed consumer that is currently not a member must not commit anonymously: a temporarily empty
 /// group would accept that, and overwrite the offsets of a member that has read further.
-fn commit_identity(shared: &Shared, is_subscribed: bool) -> Result<Membership, ClientError> {
-    let membership = shared.membership();
+fn commit_identity(shared: &Shared, membership: &Membership, is_subscribed: bool) -> Result<Membership, ClientError> {
     if is_subscribed && membership.generation.is_none() {
         return Err(ClientError::broker(format!("group '{}'", group_id(shared)?), ErrorCode::UnknownMemberId, None));
     }
-    Ok(membership)
+    Ok(membership.clone())
 }
 
 /// Converts a duration for a request field, saturating.

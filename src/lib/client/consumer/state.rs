@@ -79,6 +79,8 @@ struct Prefetched {
 pub(super) struct PartitionState {
     /// Changes with every seek, which invalidates earlier fetches and prefetched records.
     pub(super) token: u64,
+    /// Survives a seek, and changes if the partition is removed and assigned again.
+    assignment_id: u64,
     /// A position that must be resolved to an offset before fetching can continue.
     pub(super) pending_seek: Option<Position>,
     /// Whether the fetcher is resolving it.
@@ -305,6 +307,7 @@ impl State {
             self.partitions.get(tp).map(|assigned| (assigned.end, assigned.paused, assigned.id_history)).unwrap_or_default();
         let assigned = PartitionState {
             token: self.last_token,
+            assignment_id: self.assignment_id(tp).unwrap_or(self.last_token),
             pending_seek: offset.is_none().then_some(position),
             position: offset,
             fetch_offset: offset,
@@ -333,6 +336,11 @@ impl State {
             }
         }
         self.emit(Event::Assigned(added));
+    }
+
+    /// Returns a number that stays the same for as long as the partition stays assigned, or `None` if it is not.
+    pub(super) fn assignment_id(&self, tp: &TopicPartition) -> Option<u64> {
+        self.partitions.get(tp).map(|assigned| assigned.assignment_id)
     }
 
     /// Returns the partition's state, unless it has had a seek since `token`.

@@ -326,7 +326,8 @@ impl Producer {
 
     /// Adds a group's offsets to the transaction, so they are committed only if it commits (KIP-447).
     ///
-    /// `group` carries the member id and generation, so a member that lost its partitions cannot commit offsets for them.
+    /// `group` carries the member id and generation, so a member that lost its partitions cannot commit offsets for them. A
+    /// concurrent [`Producer::commit`] waits for this call, and [`Producer::abort`] makes it fail.
     ///
     /// # Errors
     ///
@@ -353,6 +354,7 @@ impl Producer {
     pub async fn commit(&self) -> Result<(), ClientError> {
         let transactions = self.transactions()?;
         self.accumulator.flush().await?;
+        transactions.flush_offsets().await;
         transactions.check()?;
         let ended = transactions.end(true).await;
         self.accumulator.wake.notify_one();

@@ -32,7 +32,7 @@ pub(super) struct Transactions {
     client: Client,
     id: String,
     state: Mutex<State>,
-    /// Signals that the transaction became abort-only, or that AddPartitionsToTxn has finished.
+    /// Signals that the transaction became abort-only or ended, or that a request to add to it has finished.
     changed: Notify,
 }
 
@@ -49,6 +49,10 @@ struct State {
     topics: BTreeMap<TopicName, TopicId>,
     /// Whether AddPartitionsToTxn is in progress.
     is_adding_partitions: bool,
+    /// The number of calls of [`Transactions::send_offsets`] in progress.
+    sending_offsets_count: usize,
+    /// The number of calls of [`Transactions::end`], which tells a transaction from the next.
+    ended_count: u64,
     /// The error that made the transaction abort-only.
     abort_error: Option<ClientError>,
     /// The error that prevents any further transaction.
@@ -57,6 +61,16 @@ struct State {
     needs_new_epoch: bool,
     /// Whether the identity has changed and the sender has not adopted it yet.
     renewed: bool,
+}
+
+/// Counts a call of [`Transactions::send_offsets`] until it returns or is cancelled.
+struct SendingOffsets<'a>(&'a Transactions);
+
+impl Drop for SendingOffsets<'_> {
+    fn drop(&mut self) {
+        self.0.state().sending_offsets_count -= 1;
+        self.0.changed.notify_waiters();
+    }
 }
 
 /// Whether a partition's batches may be sent.
@@ -246,6 +260,11 @@ impl Transactions {
         self.wait_until(|state| !state.is_adding_partitions).await;
     }
 
+    /// Waits for the offsets that are being added, which would otherwise miss the commit.
+    pub(super) async fn flush_offsets(&self) {
+        self.wait_until(|state| state.sending_offsets_count == 0).await;
+    }
+
     /// Fails unless a transaction is open and can be committed.
     pub(super) fn check(&self) -> Result<(), ClientError> {
         let state = self.state();
@@ -261,6 +280,8 @@ impl Transactions {
         let (identity, is_implicit) = {
             let mut state = self.state();
             (state.open, state.abort_error) = (false, None);
+            state.ended_count += 1;
+            self.changed.notify_waiters();
             state.partitions.clear();
             state.topics.clear();
             match &state.fatal_error {
@@ -334,7 +355,7 @@ impl Transactions {
         Ok(())
     }
 
-    /// Adds a group's offsets to the transaction.
+    /// Adds a group's offsets to the transaction. The retries stop when it ends, because they would add the offsets to the next one.
     pub(super) async fn send_offsets(
         &self,
         group: &GroupMetadata,
@@ -345,11 +366,13 @@ impl Transactions {
         if offsets.is_empty() {
             return Ok(());
         }
-        let (identity, is_implicit) = {
+        let (identity, is_implicit, ended_count) = {
             let mut state = self.state();
             state.is_registered = true;
-            (state.identity, state.is_implicit)
+            state.sending_offsets_count += 1;
+            (state.identity, state.is_implicit, state.ended_count)
         };
+        let _sending = SendingOffsets(self);
         let result = async {
             if !is_implicit {
                 let request = AddOffsetsToTxnRequest {
@@ -368,7 +391,11 @@ impl Transactions {
             let response = call.retry(offsets_error).retry_codes(is_retriable).send().await?;
             self.check_code(&key, offsets_error(&response))
         };
-        let result = result.await;
+        let result = tokio::select! {
+            biased;
+            () = self.wait_until(|state| state.ended_count != ended_count) => return Err(ClientError::Closed("transaction")),
+            result = result => result,
+        };
         if let Err(error) = &result {
             self.fail(error);
         }
@@ -452,10 +479,12 @@ fn offsets_error(response: &TxnOffsetCommitResponse) -> i16 {
 mod tests {
     use std::time::Duration;
 
+    use futures_util::FutureExt as _;
+
     use super::*;
     use crate::client::UNREACHABLE_TIMEOUT;
     use crate::client::fake::{FakeBroker, Script};
-    use crate::types::{PartitionIndex, TopicName};
+    use crate::types::{Offset, PartitionIndex, TopicName};
 
     /// Opens a transaction that the coordinator knows.
     async fn open(script: Script) -> (std::sync::Arc<FakeBroker>, Transactions) {
@@ -563,6 +592,33 @@ mod tests {
         assert!(matches!(transactions.admit(&late), Admission::Later), "the sender must adopt the new epoch first");
         assert!(transactions.take_new_identity().is_some());
         assert!(matches!(transactions.admit(&late), Admission::NeedsAdding));
+    }
+
+    #[tokio::test]
+    async fn pending_offsets_delay_a_commit_and_end_with_an_abort() {
+        let script: Script = |api, received| {
+            Some(match (api, end_requests(received)) {
+                (ApiKey::AddOffsetsToTxn, 0) => ErrorCode::ConcurrentTransactions,
+                // The request has the previous transaction's epoch.
+                (ApiKey::AddOffsetsToTxn, 1..) => ErrorCode::InvalidProducerEpoch,
+                _ => ErrorCode::None,
+            })
+        };
+        let (broker, transactions) = open(script).await;
+        let next = async {
+            broker.wait_for(ApiKey::AddOffsetsToTxn, 1).await;
+            assert!(transactions.flush_offsets().now_or_never().is_none(), "a commit would not wait");
+            transactions.stop_sending().await;
+            transactions.end(false).await.expect("is aborted");
+            transactions.begin().await.expect("begins");
+        };
+        let tp = TopicPartition { topic: TopicName::new("t").expect("valid"), partition: PartitionIndex::new(0).expect("valid") };
+        let offsets = [(tp, CommittedOffset::at(Offset::ZERO))];
+        let group = GroupMetadata::of_group("g");
+        let (sent, ()) = tokio::join!(transactions.send_offsets(&group, &offsets), next);
+        assert!(matches!(sent, Err(ClientError::Closed(_))), "{sent:?}");
+        transactions.check().expect("the new transaction has not failed");
+        assert!(transactions.flush_offsets().now_or_never().is_some());
     }
 
     #[tokio::test]

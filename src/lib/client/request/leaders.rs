@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use super::{Effect, Target};
 use crate::client::{Client, ClientError, Cluster, ErrorCode, Topics, backoff};
-use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
+use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, TopicPartition};
 use crate::wire::api::ApiRequest;
 
 type PartitionResults<T> = Vec<(TopicPartition, Result<T, ClientError>)>;
@@ -24,6 +24,8 @@ struct Routing<'a> {
     pending: BTreeSet<TopicPartition>,
     /// The last retriable error of each partition.
     last_errors: BTreeMap<TopicPartition, ClientError>,
+    /// For a write, the id of each topic when it was first routed. The requests name topics, so a retry could reach a recreated one.
+    topic_ids: BTreeMap<TopicName, Option<TopicId>>,
     /// The partitions that fresh metadata does not have.
     missing: PartitionErrors,
     /// The partitions whose leader may have applied a write.
@@ -88,8 +90,19 @@ impl Routing<'_> {
     fn new(client: &Client, effect: Effect, timeout: Duration, pending: BTreeSet<TopicPartition>) -> Routing<'_> {
         let mut topics: Vec<TopicName> = pending.iter().map(|tp| tp.topic.clone()).collect();
         topics.dedup();
-        let (last_errors, missing, in_doubt) = Default::default();
-        Routing { client, effect, timeout, started: Instant::now(), retries_count: 0, topics, pending, last_errors, missing, in_doubt }
+        Routing {
+            client,
+            effect,
+            timeout,
+            started: Instant::now(),
+            retries_count: 0,
+            topics,
+            pending,
+            last_errors: BTreeMap::new(),
+            topic_ids: BTreeMap::new(),
+            missing: Vec::new(),
+            in_doubt: BTreeSet::new(),
+        }
     }
 
     fn time_left(&self) -> Duration {
@@ -112,6 +125,9 @@ impl Routing<'_> {
             self.client.metadata(Topics::Named(&self.topics)).await.map_err(|error| error.in_doubt_if(!self.in_doubt.is_empty()))?;
         }
         let cluster = self.client.cluster();
+        if self.effect == Effect::Write {
+            self.fail_recreated(&cluster);
+        }
         let mut leaders: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
         self.pending.retain(|tp| {
             match cluster.partition(tp).map(|partition| partition.leader) {
@@ -127,6 +143,21 @@ impl Routing<'_> {
             true
         });
         Ok(leaders)
+    }
+
+    /// Fails the pending partitions whose topic was recreated since the first round.
+    fn fail_recreated(&mut self, cluster: &Cluster) {
+        for topic in &self.topics {
+            let first_id = *self.topic_ids.entry(topic.clone()).or_insert_with(|| cluster.topic_id(topic));
+            if !cluster.is_recreated(topic, first_id) {
+                continue;
+            }
+            for tp in self.pending.extract_if(.., |tp| tp.topic == *topic) {
+                let message = "the topic was deleted and recreated, so the request was not sent again".to_owned();
+                let error = ClientError::broker(tp.to_string(), ErrorCode::InconsistentTopicId, Some(message));
+                self.missing.push((tp, error));
+            }
+        }
     }
 
     /// Records how the request to one leader ended. An error that is not retriable fails the whole call.

@@ -132,7 +132,10 @@ impl Mirror<'_> {
         if offsets.is_empty() {
             return Ok(false);
         }
-        let outcomes = admin.commit_group_offsets(group, &offsets, None).await?;
+        // In a topic that is recreated meanwhile, these offsets would make the group skip records.
+        let target_id = |tp: &TopicPartition| checkpoints.get(tp)?.1.target;
+        let ids = offsets.iter().filter_map(|(tp, _)| Some((tp.clone(), target_id(tp)?))).collect_map();
+        let outcomes = admin.commit_group_offsets_by_id(group, &offsets, &ids).await?;
         let is_refused = |code| outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(|error| error.code() == Some(code)));
         if is_refused(ErrorCode::GroupIdNotFound) {
             let message = format!("cannot sync group '{group}': it rejects offset commits in the target (it may be a share group)");

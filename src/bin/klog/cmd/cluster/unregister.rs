@@ -32,6 +32,21 @@ pub fn command() -> Subcommand {
 fn run(args: UnregisterArgs, ctx: &Context) -> anyhow::Result<()> {
     let (out, id) = (ctx.out, args.node);
     let session = Session::open_current(ctx)?;
+    require_no_replicas(&session, id)?;
+    session.confirm(&format!("Unregister broker {id}?"), args.yes)?;
+    if !args.yes {
+        // The controller lets a stopped broker go with its replicas, and it may have got some during the prompt.
+        require_no_replicas(&session, id)?;
+    }
+    session.block_on(session.client.admin().unregister_broker(id))?;
+    if out.json {
+        out.print_json(&json!({ "id": id.get() }))?;
+    }
+    out.info(format!("unregistered broker {id}"));
+    Ok(())
+}
+
+fn require_no_replicas(session: &Session, id: BrokerId) -> anyhow::Result<()> {
     let cluster = session.block_on(session.client.metadata(Topics::All))?;
     let hosted: Vec<&str> = (cluster.topics.values())
         .filter(|topic| topic.partitions.iter().any(|partition| partition.replicas.contains(&id)))
@@ -41,11 +56,5 @@ fn run(args: UnregisterArgs, ctx: &Context) -> anyhow::Result<()> {
         let message = format!("broker {id} still has replicas of {}, such as {example}", count_of(hosted.len() as u64, "topic"));
         return Err(Failure::failed("in_use", message).hint("reassign them first; see 'klog topic replicas --help'").into());
     }
-    session.confirm(&format!("Unregister broker {id}?"), args.yes)?;
-    session.block_on(session.client.admin().unregister_broker(id))?;
-    if out.json {
-        out.print_json(&json!({ "id": id.get() }))?;
-    }
-    out.info(format!("unregistered broker {id}"));
     Ok(())
 }
