@@ -245,6 +245,11 @@ pub fn until<T>(what: &str, deadline: Duration, condition: impl FnMut() -> Optio
     found
 }
 
+/// Takes as long as a simulated link needs for `bytes`. It limits a rate, and must not be used to wait for anything.
+pub async fn transmit(bytes: usize, bytes_per_s: usize) {
+    tokio::time::sleep(Duration::from_millis((bytes * 1000 / bytes_per_s) as u64)).await;
+}
+
 /// Polls `condition` until it returns a value or `deadline` has passed.
 pub fn poll<T>(deadline: Duration, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
     let start = Instant::now();

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use klog::client::peer::PeerConnectionClass;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -11,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::support::TEST_TIMEOUT;
+use crate::support::{TEST_TIMEOUT, transmit};
 
 /// The connection classes, by their code in the handshake.
 pub const CLASSES: [PeerConnectionClass; 8] = {
@@ -21,9 +20,9 @@ pub const CLASSES: [PeerConnectionClass; 8] = {
 /// The positions of two fields in the first message of the handshake.
 const HELLO_FROM_AT: usize = 7;
 const HELLO_CLASS_AT: usize = 31;
-/// A slow link delivers this much after each pause, which is 10 KB/s.
+/// A slow link delivers pieces of this size, at this rate.
 const SLOW_BYTES: usize = 1_000;
-const SLOW_PAUSE: Duration = Duration::from_millis(100);
+const SLOW_BYTES_PER_S: usize = 10_000;
 
 /// Serves until the test's runtime shuts down.
 #[derive(Default)]
@@ -112,7 +111,7 @@ impl Link {
         loop {
             let is_slow = state.borrow().mode == Mode::Slow;
             if is_slow {
-                tokio::time::sleep(SLOW_PAUSE).await;
+                transmit(SLOW_BYTES, SLOW_BYTES_PER_S).await;
             }
             let len_max = if is_slow { SLOW_BYTES } else { buffer.len() };
             let len = input.read(&mut buffer[..len_max]).await.unwrap_or(0);

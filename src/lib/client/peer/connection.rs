@@ -172,7 +172,9 @@ impl Shared {
     }
 
     fn reset_on_close(&self) {
-        self.update(|open| open.socket.iter().for_each(socket::reset_on_close));
+        if let Some(OpenState { socket: Some(socket), .. }) = &*self.open() {
+            socket::reset_on_close(socket);
+        }
     }
 
     /// Marks the connection as closed, and fails the requests in flight by dropping their senders.
@@ -262,11 +264,13 @@ impl PeerConnection {
         let mut ended = self.ended.clone();
         let watchdog = async move {
             tokio::select! {
-                _ = ended.wait_for(|ended| *ended).map(drop) => (),
+                () = ended.wait_for(|ended| *ended).map(drop) => (),
                 () = shared.stalled(timeout) => {
                     shared.reset_on_close();
                     shared.fail(io::ErrorKind::TimedOut);
-                    tasks.iter().for_each(AbortHandle::abort);
+                    for task in &tasks {
+                        task.abort();
+                    }
                 }
             }
             if shared.has_stalled.load(Ordering::Acquire) {

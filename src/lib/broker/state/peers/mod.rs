@@ -6,8 +6,8 @@
 
 mod deadlines;
 mod faults;
-mod other_clusters;
 mod order;
+mod other_clusters;
 mod security;
 
 pub use deadlines::Deadlines;
