@@ -20,8 +20,8 @@ pub const CLASSES: [PeerConnectionClass; 8] = {
 /// The positions of two fields in the first message of the handshake.
 const HELLO_FROM_AT: usize = 7;
 const HELLO_CLASS_AT: usize = 31;
-/// A slow link delivers pieces of this size, at this rate.
-const SLOW_BYTES: usize = 1_000;
+/// Data is passed on in pieces of this size.
+const PIECE_BYTES: usize = 1_000;
 const SLOW_BYTES_PER_S: usize = 10_000;
 
 /// Serves until the test's runtime shuts down.
@@ -104,21 +104,25 @@ impl Link {
         timeout(TEST_TIMEOUT, self.state.subscribe().wait_for(condition)).await.expect("the link gets there in time").unwrap();
     }
 
-    /// Forwards one direction until it ends.
+    /// Forwards one direction until it ends. Like a tunnel, it reads nothing more while it passes on a large chunk.
     async fn pump(&self, mut input: OwnedReadHalf, mut output: OwnedWriteHalf) {
-        let mut buffer = vec![0; 64 << 10];
+        let mut buffer = vec![0; 256 << 10];
         let mut state = self.state.subscribe();
         loop {
-            let is_slow = state.borrow().mode == Mode::Slow;
-            if is_slow {
-                transmit(SLOW_BYTES, SLOW_BYTES_PER_S).await;
-            }
-            let len_max = if is_slow { SLOW_BYTES } else { buffer.len() };
-            let len = input.read(&mut buffer[..len_max]).await.unwrap_or(0);
+            let len = input.read(&mut buffer).await.unwrap_or(0);
             state.wait_for(|state| state.mode != Mode::Hold).await.unwrap();
-            self.state.send_modify(|state| state.delivered_bytes += len);
-            if len == 0 || output.write_all(&buffer[..len]).await.is_err() {
+            if len == 0 {
                 return;
+            }
+            for piece in buffer[..len].chunks(PIECE_BYTES) {
+                let is_slow = state.borrow().mode == Mode::Slow;
+                if is_slow {
+                    transmit(piece.len(), SLOW_BYTES_PER_S).await;
+                }
+                self.state.send_modify(|state| state.delivered_bytes += piece.len());
+                if output.write_all(piece).await.is_err() {
+                    return;
+                }
             }
         }
     }

@@ -101,8 +101,6 @@ async fn slow_fetch_connection_is_kept() {
     let links = relay.links(2, 1, PeerConnectionClass::Fetch);
     let link = links.last().unwrap();
     link.set(Mode::Slow);
-    // Let the read that began at full speed end.
-    link.wait_for_bytes(1).await;
     let speed_up = async {
         link.wait_for_bytes(60_000).await;
         link.set(Mode::Forward);
