@@ -31,7 +31,7 @@ pub(super) struct Reports {
     /// The reports that contradicted this node's voters when they arrived.
     received: BTreeMap<BrokerId, (ReportOrigin, QuorumReport)>,
     /// The nodes whose report this node wants before its first campaign.
-    awaited: BTreeSet<BrokerId>,
+    missing: BTreeSet<BrokerId>,
     wait_ticks_left: u32,
 }
 
@@ -48,7 +48,7 @@ impl<D: Disk> Quorum<D> {
         }
         let stored = self.node.store().stored();
         let added = stored.entries.iter().filter_map(super::change_of).filter_map(|change| BrokerId::new(change.node));
-        self.reports.awaited = added.chain(self.learners()).chain(self.config.voters.iter().copied()).collect();
+        self.reports.missing = added.chain(self.learners()).chain(self.config.voters.iter().copied()).collect();
         self.reports.wait_ticks_left = ticks;
     }
 
@@ -64,14 +64,14 @@ impl<D: Disk> Quorum<D> {
 
     /// Withdraws a peer's report, and stops waiting for one.
     pub(crate) fn forget_report(&mut self, peer: BrokerId) {
-        self.reports.awaited.remove(&peer);
+        self.reports.missing.remove(&peer);
         self.reports.received.remove(&peer);
     }
 
     pub(super) fn tick_reports(&mut self) {
         self.reports.wait_ticks_left = self.reports.wait_ticks_left.saturating_sub(1);
         if self.reports.wait_ticks_left == 0 || self.was_led {
-            self.reports.awaited.clear();
+            self.reports.missing.clear();
         }
     }
 
@@ -86,7 +86,7 @@ impl<D: Disk> Quorum<D> {
                 && report.voter_set.since > self.node.raft.raft_log.last_index()
                 && !self.conflicts_with(&report.history)
         };
-        !self.reports.awaited.iter().any(is_awaited) && !self.reports.received.iter().any(is_ahead)
+        !self.reports.missing.iter().any(is_awaited) && !self.reports.received.iter().any(is_ahead)
     }
 
     /// Records a divergence if this node leads under outdated voters.
