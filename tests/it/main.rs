@@ -63,6 +63,7 @@ mod connections;
 mod consumer_groups;
 mod containers;
 mod coordinator_records;
+mod cordon;
 mod crash;
 mod damage;
 mod docs;

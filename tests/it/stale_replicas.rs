@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::SystemTime;
 
+use klog::types::WallMs;
 use klog::wire::error::ErrorCode;
 
 use crate::blocking_producer::BlockingProducer;
+use crate::http_endpoints::get;
 use crate::in_process::{InProcessCluster, id};
 use crate::moved_partitions::create;
 use crate::replication::{block, write};
@@ -92,6 +95,30 @@ impl Cluster {
     fn release_node_3(&self) {
         self.0.run("topic config set t follower.replication.throttled.replicas=").assert_success();
         self.0.cluster("restart 3").assert_success();
+    }
+
+    /// Restarts node 3 with a clock that is wrong by `days` whenever the file [`Cluster::skew_flag`] exists.
+    fn restart_node_3_with_skew(&self, days: i32) {
+        let library = self.0.path("skew.so");
+        let mut cc = Command::new("cc");
+        cc.args(["-shared", "-fPIC", &format!("-DFLAG={:?}", self.skew_flag()), &format!("-DDAYS={days}"), "-o"]).arg(&library);
+        assert!(cc.args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/skewed_clock.c"), "-ldl"]).status().unwrap().success());
+        self.0.cluster("stop 3").assert_success();
+        assert!(self.0.command(&["cluster", "start", "3"]).env("LD_PRELOAD", &library).output().unwrap().status.success());
+    }
+
+    fn skew_flag(&self) -> PathBuf {
+        self.0.path("skewed")
+    }
+
+    /// Asserts that a topic has records, and that all their timestamps are within an hour of the true time.
+    fn assert_stamped_now(&self, topic: &str) {
+        let now = WallMs::from(SystemTime::now());
+        let stamps = self.0.run(&format!("consume {topic} -e -f %T\\n")).assert_success().stdout;
+        assert!(!stamps.is_empty(), "{topic} is empty");
+        for stamp in stamps.lines() {
+            assert!(stamp.parse::<i64>().unwrap().abs_diff(now.0) < 3_600_000, "{topic}: {stamp} at {now:?}");
+        }
     }
 
     fn wait_for_log(&self, node: i32, text: &str) {
@@ -209,28 +236,115 @@ fn a_follower_deletes_only_what_its_leader_has_deleted() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_leader_whose_clock_jumps_ahead_deletes_nothing() {
     let cluster = Cluster::start("", "--set offsets.retention.check.interval.ms=100");
-    let (library, flag) = (cluster.0.path("skew.so"), cluster.0.path("skewed"));
-    let mut cc = Command::new("cc");
-    cc.args(["-shared", "-fPIC", &format!("-DFLAG={flag:?}"), "-o"]).arg(&library);
-    assert!(cc.args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/skewed_clock.c"), "-ldl"]).status().unwrap().success());
     cluster.put("kept:1");
     cluster.0.run("group reset g -t t --to 1 -y").assert_success();
     cluster.0.run("topic replicas __consumer_offsets --assign 3:1:2 -y").assert_success();
-    cluster.0.cluster("stop 3").assert_success();
-    assert!(cluster.0.command(&["cluster", "start", "3"]).env("LD_PRELOAD", &library).output().unwrap().status.success());
+    cluster.restart_node_3_with_skew(8);
     cluster.wait_for_leader("t", 3);
     cluster.wait_for_leader("__consumer_offsets", 3);
     let committed = cluster.0.run("group describe g").assert_success().stdout;
-    fs::write(&flag, "").unwrap();
+    fs::write(cluster.skew_flag(), "").unwrap();
     cluster.wait_for_log(3, "clock_skew");
     cluster.wait_for_retention_on(3);
     assert_eq!(cluster.keys(), ["kept"]);
     assert_eq!(cluster.0.run("group describe g").assert_success().stdout, committed);
     assert!(!cluster.0.cluster("logs 1").stdout.contains("clock_skew"));
-    fs::remove_file(flag).unwrap();
+    fs::remove_file(cluster.skew_flag()).unwrap();
     cluster.wait_for_log(3, "clock_corrected");
     cluster.0.run("topic config set t retention.ms=1").assert_success();
     until("retention resumes", TEST_TIMEOUT, || (!cluster.holds(3, "kept")).then_some(()));
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn a_leader_whose_clock_jumps_back_stamps_with_the_cluster_time() {
+    let cluster = Cluster::start("-c message.timestamp.type=LogAppendTime", "");
+    cluster.0.run("group reset g -t t --to 0 -y").assert_success();
+    cluster.0.run("topic replicas __consumer_offsets --assign 3:1:2 -y").assert_success();
+    cluster.restart_node_3_with_skew(-8);
+    cluster.wait_for_leader("t", 3);
+    cluster.wait_for_leader("__consumer_offsets", 3);
+    fs::write(cluster.skew_flag(), "").unwrap();
+    cluster.put("at-once:1");
+    cluster.wait_for_log(3, "s behind the other nodes' clocks");
+    cluster.put("later:1");
+    cluster.0.run("group reset g -t t --to 1 -y").assert_success();
+    cluster.assert_stamped_now("t");
+    cluster.assert_stamped_now("__consumer_offsets");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn a_node_that_starts_with_a_fast_clock_stamps_and_expires_by_the_cluster_time() {
+    let cluster = Cluster::start("", "");
+    cluster.0.run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime").assert_success();
+    cluster.0.run("topic create brief --assign 3 -c retention.ms=1").assert_success();
+    cluster.0.produce("own", "before");
+    fs::write(cluster.skew_flag(), "").unwrap();
+    cluster.restart_node_3_with_skew(8);
+    cluster.0.produce("own", "after");
+    cluster.0.produce("brief", "x");
+    until("retention runs", TEST_TIMEOUT, || cluster.0.run("consume brief -e").assert_success().stdout.is_empty().then_some(()));
+    assert_eq!(cluster.0.run("consume own -e").stdout, "before\nafter\n");
+    cluster.assert_stamped_now("own");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn without_a_majority_of_clocks_a_slow_node_serves_and_expires_nothing() {
+    let cluster = Cluster::start("", "");
+    cluster.0.run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime").assert_success();
+    cluster.0.run("topic create brief --assign 3 -c retention.ms=1").assert_success();
+    cluster.0.cluster("stop 2").assert_success();
+    fs::write(cluster.skew_flag(), "").unwrap();
+    cluster.restart_node_3_with_skew(-8);
+    cluster.0.produce("own", "x");
+    // By the node's own clock, this record is further in the future than `message.timestamp.after.max.ms` allows.
+    cluster.0.produce("brief", "x");
+    cluster.wait_for_log(3, "no majority of the nodes' clocks");
+    cluster.wait_for_retention_on(3);
+    assert_eq!(cluster.0.run("consume brief -e").stdout, "x\n");
+    cluster.assert_stamped_now("own");
+    cluster.0.cluster("start 2").assert_success();
+    until("retention resumes", TEST_TIMEOUT, || cluster.0.run("consume brief -e").assert_success().stdout.is_empty().then_some(()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_metric_names_the_dead_replica_that_holds_back_tombstones() {
+    let mut nodes = InProcessCluster::prepare(3, &[STABLE_CONTROLLER, "log.cleaner.backoff.ms=50"], "127.0.0.1");
+    nodes.http = Some("127.0.0.1:0".to_owned());
+    nodes.start_prepared(1..=3).await;
+    let sandbox = Sandbox::new();
+    let brokers = nodes.server(1).address();
+    let http = nodes.server(1).http_address().unwrap().to_string();
+    sandbox.run(&format!("topic create t -b {brokers} --assign 1:2:3 {EAGER}")).assert_success();
+    nodes.stop(3).await;
+    let put = |lines| sandbox.produce(&format!("t -b {brokers} -K: -Z"), lines);
+    let churn_until_holdbacks = |expected: &[&str]| {
+        until("the metric changes", TEST_TIMEOUT, || {
+            put("filler:x");
+            let page = get(&http, "/metrics").1;
+            let samples = page.lines().filter_map(|line| line.strip_prefix("klog_log_tombstone_removal_blocked"));
+            samples.eq(expected.iter().copied()).then_some(())
+        });
+    };
+    put("erased:old\nerased:");
+    churn_until_holdbacks(&[r#"{topic="t",partition="0",replica="3"} 1"#]);
+    sandbox.run(&format!("topic replicas t -b {brokers} --assign 1:2 -y")).assert_success();
+    churn_until_holdbacks(&[]);
+}
+
+#[test]
+fn a_warning_names_the_dead_replica_that_holds_back_tombstones() {
+    let cluster = Cluster::start(EAGER, "");
+    cluster.0.cluster("stop 2").assert_success();
+    cluster.put("erased:old\nerased:");
+    let warnings = || cluster.0.cluster("logs 3").stdout.lines().filter(|line| line.contains("tombstone_removal_blocked")).count();
+    cluster.churn("the leader warns", || warnings() > 0);
+    cluster.wait_for_log(3, "node 2 holds back the removal of expired tombstones and transaction markers in 1 partition(s), such as t-0");
+    cluster.0.cluster("start 2").assert_success();
+    cluster.churn("the tombstone expires", || !cluster.holds(3, "erased"));
+    assert_eq!(warnings(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

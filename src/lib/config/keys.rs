@@ -179,6 +179,7 @@ pub static KEYS: &[Key] = table! {
     Broker "controller.quorum.fetch.timeout.ms" Int = "2000", FROM_0, fixed; "Maximum time that a voter goes without a response from the controller, in milliseconds. Ignored. klog uses controller.quorum.election.timeout.ms."
     Broker "controller.quorum.voters" List = "", ANY, fixed; "Voters of the controller quorum, each as ID@HOST:PORT."
     Broker "controller.socket.timeout.ms" Int = "30000", ANY, fixed; "Timeout for requests from the controller to brokers, in milliseconds. Ignored. klog has its own timeout for each request type."
+    Broker "cordoned.log.dirs" List = "", ANY, live; "Set to * or to the data directory to place no new replicas on this broker. It cannot be a cluster-wide default."
     Broker "default.replication.factor" Int = "1", FROM_1, fixed; "Replication factor for topics created without one."
     Broker "delegation.token.secret.key" Password = null, ANY, fixed; "Secret key for delegation tokens. Ignored. klog does not support delegation tokens."
     Broker "delete.topic.enable" Boolean = "true", ANY, fixed; "Whether topics can be deleted."

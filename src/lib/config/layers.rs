@@ -68,7 +68,11 @@ impl<'a> Layers<'a> {
     /// Returns the values set for a broker key, in order of precedence. Skips invalid values, which an older klog may have stored.
     fn settings(&self, key: &'static Key) -> impl Iterator<Item = (Source, &'a str)> + use<'a> {
         let layers = [(Source::DynamicBroker, self.node), (Source::DynamicDefault, self.cluster), (Source::Static, self.fixed)];
-        let applies = move |source: &Source| *source != Source::DynamicBroker || !OF_ALL_NODES.contains(&key.name);
+        let applies = move |source: &Source| match source {
+            Source::DynamicBroker => !OF_ALL_NODES.contains(&key.name),
+            Source::DynamicDefault => key.name != super::cordon::KEY,
+            Source::Topic | Source::Group | Source::Static | Source::Default => true,
+        };
         layers.into_iter().filter(move |(source, _)| applies(source)).filter_map(|(source, settings)| Some((source, set(key, settings)?)))
     }
 

@@ -1,5 +1,6 @@
 //! *Internal.* Broker, topic and group configs: the table of keys ([`KEYS`]), validation, and precedence ([`Layers`]).
 
+pub(crate) mod cordon;
 pub(crate) mod share;
 pub mod text;
 pub(crate) mod unimplemented;

@@ -55,7 +55,7 @@ const IGNORED: &[(Kind, &str)] = &[
         group.streams.max.warmup.replicas group.streams.min.task.offset.interval.ms group.streams.num.warmup.replicas
         group.streams.task.offset.interval.ms max.decompressed.message.bytes"),
     (Kind::List, "
-        cordoned.log.dirs early.start.listeners group.share.assignors kafka.metrics.reporters sasl.kerberos.principal.to.local.rules
+        early.start.listeners group.share.assignors kafka.metrics.reporters sasl.kerberos.principal.to.local.rules
         group.streams.assignors group.streams.rack.aware.assignment.tags"),
     (Kind::Long, "
         controller.performance.always.log.threshold.ms controller.performance.sample.period.ms delegation.token.expiry.check.interval.ms

@@ -1,4 +1,4 @@
-//! Cluster state that klog 0.1.0 and 0.1.1 do not know: deleted topics, replica limits, explicit quorum roles and restores.
+//! Cluster state that klog 0.1.0 and 0.1.1 do not know: deleted topics, replica limits, cordons, explicit quorum roles and restores.
 //!
 //! Those versions stop at an unknown record type, and drop unknown fields from their snapshots. This state is therefore stored as configs
 //! of a reserved broker id, which they keep and never show. Clients cannot set these keys, because unknown config keys are rejected.
@@ -30,6 +30,8 @@ pub(crate) enum Annotation {
     DeletedTopic(TopicId, TopicName),
     /// The number of partition replicas that fit in a broker's memory.
     ReplicaLimit(BrokerId, usize),
+    /// Whether a broker's static config cordons it.
+    StaticCordon(BrokerId, bool),
     QuorumRole(BrokerId, QuorumRole),
     /// The lowest leader epoch since a local cluster was last reset or restored. Records with lower epochs were written before that.
     RestoreEpoch(LeaderEpoch),
@@ -42,6 +44,7 @@ impl Annotation {
         let (name, value) = match self {
             Annotation::DeletedTopic(id, name) => (format!("klog.deleted/{id}"), name.to_string()),
             Annotation::ReplicaLimit(broker, limit) => (format!("klog.replica.limit/{broker}"), limit.to_string()),
+            Annotation::StaticCordon(broker, is_cordoned) => (format!("klog.cordoned/{broker}"), is_cordoned.to_string()),
             Annotation::QuorumRole(broker, QuorumRole::Voter) => (format!("klog.quorum.role/{broker}"), "voter".to_owned()),
             Annotation::QuorumRole(broker, QuorumRole::Observer) => (format!("klog.quorum.role/{broker}"), "observer".to_owned()),
             Annotation::RestoreEpoch(epoch) => ("klog.restore/epoch".to_owned(), epoch.to_string()),
@@ -59,6 +62,7 @@ impl Annotation {
         match (kind, value.as_str()) {
             ("klog.deleted", name) => Some(Annotation::DeletedTopic(TopicId::parse(subject)?, TopicName::new(name).ok()?)),
             ("klog.replica.limit", limit) => Some(Annotation::ReplicaLimit(broker()?, limit.parse().ok()?)),
+            ("klog.cordoned", is_cordoned) => Some(Annotation::StaticCordon(broker()?, is_cordoned.parse().ok()?)),
             ("klog.quorum.role", "voter") => Some(Annotation::QuorumRole(broker()?, QuorumRole::Voter)),
             ("klog.quorum.role", "observer") => Some(Annotation::QuorumRole(broker()?, QuorumRole::Observer)),
             ("klog.restore", epoch) => Some(Annotation::RestoreEpoch(LeaderEpoch::new(epoch.parse().ok()?)?)),
@@ -75,6 +79,8 @@ pub(crate) struct Annotations {
     pub deleted_topics: Arc<VecDeque<(TopicId, TopicName)>>,
     /// How many replicas fit on each broker. A broker that runs an older version of klog has no limit.
     pub replica_limits: BTreeMap<BrokerId, usize>,
+    /// Whether its static config cordons a broker, for those where it ever has. A dynamic config overrides it.
+    pub static_cordons: BTreeMap<BrokerId, bool>,
     pub quorum_roles: BTreeMap<BrokerId, QuorumRole>,
     pub restore_epoch: LeaderEpoch,
     pub reserved_topic_ids: Arc<VecDeque<(TopicId, TopicName)>>,
@@ -94,6 +100,7 @@ impl Annotations {
                 deleted.push_back((id, name));
             }
             Annotation::ReplicaLimit(broker, limit) => _ = self.replica_limits.insert(broker, limit),
+            Annotation::StaticCordon(broker, is_cordoned) => _ = self.static_cordons.insert(broker, is_cordoned),
             Annotation::QuorumRole(broker, role) => _ = self.quorum_roles.insert(broker, role),
             Annotation::RestoreEpoch(epoch) => self.restore_epoch = epoch,
             Annotation::ReservedTopicId(id, name) => Arc::make_mut(&mut self.reserved_topic_ids).push_back((id, name)),
@@ -103,10 +110,11 @@ impl Annotations {
     pub(super) fn to_records(&self) -> impl Iterator<Item = Record> {
         let deleted = self.deleted_topics.iter().map(|(id, name)| Annotation::DeletedTopic(*id, name.clone()));
         let limits = self.replica_limits.iter().map(|(broker, limit)| Annotation::ReplicaLimit(*broker, *limit));
+        let cordons = self.static_cordons.iter().map(|(broker, is_cordoned)| Annotation::StaticCordon(*broker, *is_cordoned));
         let roles = self.quorum_roles.iter().map(|(broker, role)| Annotation::QuorumRole(*broker, *role));
         let restore = (self.restore_epoch > LeaderEpoch::ZERO).then_some(Annotation::RestoreEpoch(self.restore_epoch));
         let reserved = self.reserved_topic_ids.iter().map(|(id, name)| Annotation::ReservedTopicId(*id, name.clone()));
-        deleted.chain(limits).chain(roles).chain(restore).chain(reserved).map(|annotation| annotation.to_record())
+        deleted.chain(limits).chain(cordons).chain(roles).chain(restore).chain(reserved).map(|annotation| annotation.to_record())
     }
 }
 
@@ -125,6 +133,7 @@ mod tests {
         }
         image.apply(&Annotation::ReplicaLimit(broker, 9).to_record());
         image.apply(&Annotation::QuorumRole(broker, QuorumRole::Observer).to_record());
+        image.apply(&Annotation::StaticCordon(broker, true).to_record());
         let mut restored = ClusterImage::default();
         for record in image.to_records() {
             restored.apply(&Record::decode(record.encode().into()).expect("decodes"));
@@ -133,6 +142,7 @@ mod tests {
         let Annotations { deleted_topics, replica_limits, quorum_roles, .. } = restored.annotations();
         assert!(deleted_topics.iter().map(|(id, _)| *id).eq((2..DELETED_TOPICS_MAX + 2).map(id_of)));
         assert_eq!((replica_limits[&broker], quorum_roles[&broker]), (9, QuorumRole::Observer));
+        assert!(restored.is_cordoned(broker));
         assert_eq!(restored.resources_set().count(), 0);
     }
 }

@@ -1,15 +1,21 @@
-//! Keeps the number of partition replicas on each broker within its memory.
+//! Keeps the number of partition replicas on each broker within its memory, and new replicas off cordoned brokers (KIP-1066).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::config::cordon;
 use crate::types::{BrokerId, CollectMap as _, TopicName};
 
+use super::command::Resource;
 use super::error::ControllerError;
 use super::image::ClusterImage;
 
-/// The replica counts of the brokers that have a limit, while one command is decided.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Capacity(BTreeMap<BrokerId, Usage>);
+/// Which brokers can take more replicas, while one command is decided.
+#[derive(Clone, Debug)]
+pub(super) struct Capacity {
+    /// The replica counts of the brokers that have a limit.
+    limited: BTreeMap<BrokerId, Usage>,
+    cordoned: BTreeSet<BrokerId>,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Usage {
@@ -25,18 +31,19 @@ impl Capacity {
         for id in image.topics().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas) {
             brokers.entry(*id).and_modify(|usage| usage.existing += 1);
         }
-        Capacity(brokers)
+        let cordoned = image.brokers().map(|broker| broker.id).filter(|id| image.is_cordoned(*id)).collect();
+        Capacity { limited: brokers, cordoned }
     }
 
     /// Runs `decide` with the capacity that applies to a topic, and keeps its reservations only if it succeeds.
-    /// Internal topics are exempt, because groups and transactions must work in a full cluster.
+    /// Internal topics are exempt from the limits, because groups and transactions must work in a full cluster.
     pub(super) fn for_topic<T>(
         &mut self,
         name: &TopicName,
         decide: impl FnOnce(&mut Capacity) -> Result<T, ControllerError>,
     ) -> Result<T, ControllerError> {
         if name.is_internal() {
-            return decide(&mut Capacity::default());
+            return decide(&mut Capacity { limited: BTreeMap::new(), cordoned: self.cordoned.clone() });
         }
         let mut attempt = self.clone();
         let decided = decide(&mut attempt)?;
@@ -44,14 +51,26 @@ impl Capacity {
         Ok(decided)
     }
 
+    pub(super) fn is_cordoned(&self, id: BrokerId) -> bool {
+        self.cordoned.contains(&id)
+    }
+
+    pub(super) fn cordoned_count(&self) -> usize {
+        self.cordoned.len()
+    }
+
     pub(super) fn has_space(&self, id: BrokerId) -> bool {
-        self.0.get(&id).is_none_or(|usage| usage.existing + usage.added < usage.limit)
+        !self.is_cordoned(id) && self.limited.get(&id).is_none_or(|usage| usage.existing + usage.added < usage.limit)
     }
 
     /// Reserves one replica on each of `brokers`.
     pub(super) fn reserve(&mut self, brokers: impl IntoIterator<Item = BrokerId>) -> Result<(), ControllerError> {
         for id in brokers {
-            let Some(usage) = self.0.get_mut(&id) else { continue };
+            if self.is_cordoned(id) {
+                let why = format!("Broker {id} is cordoned and takes no new replicas. Choose another, or clear its {}.", cordon::KEY);
+                return Err(ControllerError::BadAssignment { why });
+            }
+            let Some(usage) = self.limited.get_mut(&id) else { continue };
             let Usage { limit, existing, added } = *usage;
             if existing + added >= limit {
                 let why = format!(
@@ -63,6 +82,14 @@ impl Capacity {
             usage.added += 1;
         }
         Ok(())
+    }
+}
+
+impl ClusterImage {
+    /// Returns whether `cordoned.log.dirs` keeps new replicas off a broker.
+    pub(crate) fn is_cordoned(&self, id: BrokerId) -> bool {
+        let dynamic = cordon::is_set_in(self.settings(&Resource::Broker(id)));
+        dynamic.unwrap_or_else(|| self.annotations().static_cordons.get(&id) == Some(&true))
     }
 }
 

@@ -198,6 +198,10 @@ fn check_value(resource: &Resource, name: &str, value: &str) -> Result<(), Contr
         if matches!(resource, Resource::Broker(_)) && config::OF_ALL_NODES.contains(&name) {
             return Err(ControllerError::OfAllNodes { name: key.name });
         }
+        if *resource == Resource::Cluster && name == config::cordon::KEY {
+            let allowed = "It must be set for a single broker, not as a cluster-wide default".to_owned();
+            return Err(ControllerError::BrokerConfig(ConfigError::NotAllowed { name: key.name, value: value.to_owned(), allowed }));
+        }
         return key.check(value).map(|_| ()).map_err(ControllerError::BrokerConfig);
     }
     key.check(value)?;

@@ -207,11 +207,11 @@ fn place_new(
     cx: &DecisionContext<'_>,
 ) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
     // Count fenced and expected brokers too, so that a temporary outage does not lower the replication factor.
-    let nodes = placement.nodes_count();
+    let nodes = placement.nodes_count() - capacity.cordoned_count();
     let requested_factor = match topic.replication {
         Replication::Default => cx.config.default_replication_factor,
         Replication::Exactly(count) => count,
-        Replication::AtMost(count) => count.min(i16::try_from(nodes.saturating_add(cx.coming_count)).unwrap_or(i16::MAX)),
+        Replication::AtMost(count) => count.min(i16::try_from(nodes.saturating_add(cx.coming_count).max(1)).unwrap_or(i16::MAX)),
     };
     let replicas_count = usize::try_from(requested_factor).ok().filter(|n| *n >= 1).ok_or(ControllerError::ReplicationNotPositive)?;
     let count = topic.partitions.unwrap_or(cx.config.num_partitions);
@@ -222,12 +222,16 @@ fn place_new(
     (0..count).map(|_| place(replicas_count, placement, capacity)).collect()
 }
 
-/// Chooses a partition's replicas, avoiding brokers that are at their replica limit. If too few others are left, the error names a full
-/// one.
+/// Chooses a partition's replicas, avoiding brokers that are cordoned or at their replica limit. If too few others are left, the error
+/// names a full one.
 fn place(replicas_count: usize, placement: &mut Placement<'_>, capacity: &mut Capacity) -> Result<Vec<BrokerId>, ControllerError> {
     let requested = i16::try_from(replicas_count).unwrap_or(i16::MAX);
-    let placed = placement.extend(&[], &[], replicas_count, |id| capacity.has_space(id)).or_else(|| placement.place(replicas_count));
-    let replicas = placed.ok_or_else(|| ControllerError::TooFewNodes { asked: requested, nodes: placement.nodes_count() })?;
+    let mut placed = placement.extend(&[], &[], replicas_count, |id| capacity.has_space(id));
+    if placed.is_none() {
+        placed = placement.extend(&[], &[], replicas_count, |id| !capacity.is_cordoned(id));
+    }
+    let nodes = placement.nodes_count() - capacity.cordoned_count();
+    let replicas = placed.ok_or(ControllerError::TooFewNodes { asked: requested, nodes })?;
     capacity.reserve(replicas.iter().copied()).map(|()| replicas)
 }
 

@@ -114,12 +114,12 @@ pub enum ControllerError {
     ReplicationNotPositive,
     /// The replication factor exceeds the number of brokers.
     #[error(
-        "Unable to replicate the partition {asked} time(s): The target replication factor of {asked} cannot be reached because only {nodes} broker(s) are registered."
+        "Unable to replicate the partition {asked} time(s): The target replication factor of {asked} cannot be reached because only {nodes} broker(s) are registered and not cordoned."
     )]
     TooFewNodes {
         /// The requested replication factor.
         asked: i16,
-        /// The number of registered brokers.
+        /// The number of registered brokers that are not cordoned.
         nodes: usize,
     },
     /// None of a new partition's replicas is on an active broker.

@@ -131,6 +131,7 @@ pub struct Log {
     removal: compaction::removal_offset::RemovalState,
     /// Whether segments and producers may expire by the time that the caller passes.
     is_clock_trusted: bool,
+    file_lag_ms: i64,
     /// The offset of the [`FileKind::Gapless`](segment::FileKind::Gapless) marker, if there is one.
     gapless_from: Option<Offset>,
     /// Counts truncations, which invalidate the results of jobs that started earlier.
@@ -183,6 +184,12 @@ impl Log {
     /// Pauses or resumes everything that expires by time.
     pub(crate) fn set_clock_trusted(&mut self, is_trusted: bool) {
         self.is_clock_trusted = is_trusted;
+    }
+
+    /// Sets how far the modification times of files may be behind the time that the caller passes. They come from this machine's clock,
+    /// and are the age of records that have no timestamp.
+    pub(crate) fn set_file_lag_ms(&mut self, lag_ms: i64) {
+        self.file_lag_ms = lag_ms;
     }
 
     /// Returns the log start offset, which may be inside a batch.

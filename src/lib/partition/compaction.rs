@@ -38,6 +38,15 @@ pub(crate) struct LeaderCompaction {
     pub must_compact: bool,
 }
 
+/// A follower that keeps its leader from removing expired tombstones or markers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Holdback {
+    pub replica: BrokerId,
+    /// See [`CompactionReport::cleaned_to`].
+    pub cleaned_to: Offset,
+    pub is_in_sync: bool,
+}
+
 /// The reason for planning a compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CompactionTrigger {
@@ -149,6 +158,23 @@ impl<O: Observer> Driver<O> {
         // A tombstone is removed only after an earlier run has removed its key's values. A follower that fetched one of those values has
         // therefore reported its fetch offset by now.
         log.removal_bounds().removal_offset.min(CompactionReport::of(log).cleaned_to).min(self.replica.lowest_fetch_offset())
+    }
+
+    /// On a leader, returns the followers because of which [`Driver::removal_limit`] is below an expired tombstone or marker.
+    pub fn holdbacks(&self) -> Vec<Holdback> {
+        let Some(log) = self.log.as_ref().filter(|_| self.replica.is_leader()) else { return Vec::new() };
+        let blocked_to = log.removal_blocked_to();
+        if blocked_to <= log.start() {
+            return Vec::new();
+        }
+        let mut holdbacks = Vec::new();
+        for (replica, fetch_offset) in self.replica.fetch_offsets() {
+            let cleaned_to = self.compaction.reports.get(&replica).map_or(Offset::ZERO, |report| report.cleaned_to);
+            if cleaned_to.max(log.removal_bounds().removal_offset).min(fetch_offset) < blocked_to {
+                holdbacks.push(Holdback { replica, cleaned_to, is_in_sync: self.replica.assignment().isr.contains(&replica) });
+            }
+        }
+        holdbacks
     }
 
     /// Swaps in one compacted segment and returns whether the job may continue.

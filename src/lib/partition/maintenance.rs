@@ -106,6 +106,7 @@ impl<O: Observer> Driver<O> {
     fn retention_limit(&mut self) -> Offset {
         let Some(log) = &mut self.log else { return Offset::ZERO };
         log.set_clock_trusted(self.observer.is_clock_trusted());
+        log.set_file_lag_ms(self.observer.file_lag_ms());
         if self.replica.is_leader() { self.replica.high_watermark() } else { log.start().min(self.replica.high_watermark()) }
     }
 

@@ -35,7 +35,7 @@ use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicPartition};
 
 pub(crate) use append::{AppendJobs, AppendParams};
 pub use append::{WriteError, Written};
-pub(crate) use compaction::{CompactionReport, CompactionTrigger, LeaderCompaction};
+pub(crate) use compaction::{CompactionReport, CompactionTrigger, Holdback, LeaderCompaction};
 pub use follower::{CopyError, FetcherAction, LeaderFetchResult};
 pub use maintenance::DeleteRecordsError;
 pub use metadata::IsrProposal;
@@ -61,8 +61,12 @@ pub(crate) trait Observer {
     fn propose_isr(&mut self, proposal: IsrProposal);
     /// Something happened to the log that an operator should know about.
     fn report(&mut self, tp: &TopicPartition, event: StorageEvent<'_>);
-    /// Whether this node's clock agrees with the other nodes', so that data may expire by it.
+    /// Whether a majority of the nodes agrees on the time, so that data may expire by it.
     fn is_clock_trusted(&self) -> bool;
+    /// See [`Log::set_file_lag_ms`].
+    fn file_lag_ms(&self) -> i64 {
+        0
+    }
 }
 
 /// A failure or a removal of records that clients are not told about in detail.

@@ -99,9 +99,14 @@ impl Replica {
         self.followers.keys().copied()
     }
 
+    /// The offset that each follower may fetch next. It is 0 for one that has not fetched from this leader.
+    pub(crate) fn fetch_offsets(&self) -> impl Iterator<Item = (BrokerId, Offset)> {
+        self.followers.iter().map(|(id, follower)| (*id, follower.end.unwrap_or_default()))
+    }
+
     /// The lowest offset that a follower may fetch next, in or out of the ISR. It is the log end offset if there is no follower.
     pub(crate) fn lowest_fetch_offset(&self) -> Offset {
-        self.followers.values().map(|follower| follower.end.unwrap_or_default()).fold(self.log_end, Offset::min)
+        self.fetch_offsets().map(|(_, offset)| offset).fold(self.log_end, Offset::min)
     }
 
     /// Whether this leader seems to be isolated from its ISR: all in-sync followers are behind and have stopped fetching, although they and

@@ -18,20 +18,26 @@ pub struct ReplicaChange {
     pub to: Vec<BrokerId>,
 }
 
-/// Plans `count` replicas for every partition of a topic, on any live brokers.
-pub fn plan_replication_factor(cluster: &Cluster, topic: &TopicInfo, count: usize) -> Result<Vec<ReplicaChange>, ToolError> {
+/// Plans `count` replicas for every partition of a topic, on any live brokers. It adds none to those that are `cordoned`.
+pub fn plan_replication_factor(
+    cluster: &Cluster,
+    topic: &TopicInfo,
+    count: usize,
+    cordoned: &BTreeSet<BrokerId>,
+) -> Result<Vec<ReplicaChange>, ToolError> {
     let partitions: Vec<&PartitionInfo> = topic.partitions.iter().collect();
-    plan(cluster, topic, &partitions, Some(count), &[])
+    plan(cluster, topic, &partitions, Some(count), &[], cordoned)
 }
 
 /// Plans `count` replicas on `brokers` for each partition. `None` keeps the replication factor, and an empty list allows all live brokers.
-/// The result includes partitions that do not change.
+/// A `cordoned` broker may keep its replicas but gets no new ones. The result includes partitions that do not change.
 pub fn plan(
     cluster: &Cluster,
     topic: &TopicInfo,
     partitions: &[&PartitionInfo],
     count: Option<usize>,
     brokers: &[BrokerId],
+    cordoned: &BTreeSet<BrokerId>,
 ) -> Result<Vec<ReplicaChange>, ToolError> {
     let allowed: BTreeSet<BrokerId> =
         if brokers.is_empty() { cluster.brokers.keys().copied().collect() } else { brokers.iter().copied().collect() };
@@ -46,8 +52,19 @@ pub fn plan(
     let mut moves = Vec::new();
     for partition in partitions {
         let count = count.unwrap_or(partition.replicas.len());
+        let is_usable = |id: &BrokerId| !cordoned.contains(id) || partition.replicas.contains(id);
+        let usable: BTreeSet<BrokerId> = allowed.iter().copied().filter(is_usable).collect();
         let current = CurrentReplicas { replicas: &partition.replicas, in_sync: &partition.in_sync, leader: partition.leader };
-        let Some(to) = choose(&mut placement, current, count, &allowed) else {
+        let Some(to) = choose(&mut placement, current, count, &usable) else {
+            if usable != allowed {
+                let text = format!(
+                    "topic '{}': replication factor {count} exceeds the count of {} brokers that can take the replicas (cordoned: {})",
+                    topic.name,
+                    usable.len(),
+                    list_of(&allowed - &usable)
+                );
+                return Err(ToolError::new(ToolErrorKind::TooFewBrokers, text).hint("add a broker, or clear cordoned.log.dirs on one"));
+            }
             let text = format!(
                 "topic '{}': replication factor {count} exceeds the broker count of {} (ids: {})",
                 topic.name,

@@ -1,5 +1,8 @@
 //! Monotonic time for deadlines, and wall-clock time for stored timestamps.
 
+use std::fmt;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Monotonic time in milliseconds since the broker started. State machines take it as an argument.
@@ -48,15 +51,29 @@ pub trait Clock: Send + Sync {
     fn wall(&self) -> WallMs;
 }
 
-/// The operating system's clock.
-#[derive(Clone, Debug)]
+/// The operating system's clock. On a node of a cluster, its wall-clock time is the one that a majority of the nodes agrees on.
+#[derive(Clone)]
 pub struct SystemClock {
     started: Instant,
+    wall: Option<Arc<dyn Fn() -> WallMs + Send + Sync + RefUnwindSafe>>,
+}
+
+impl SystemClock {
+    /// Creates a clock that takes its wall-clock time from `wall`.
+    pub(crate) fn with_wall(wall: impl Fn() -> WallMs + Send + Sync + RefUnwindSafe + 'static) -> SystemClock {
+        SystemClock { started: Instant::now(), wall: Some(Arc::new(wall)) }
+    }
+}
+
+impl fmt::Debug for SystemClock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SystemClock").field("started", &self.started).finish_non_exhaustive()
+    }
 }
 
 impl Default for SystemClock {
     fn default() -> Self {
-        SystemClock { started: Instant::now() }
+        SystemClock { started: Instant::now(), wall: None }
     }
 }
 
@@ -66,6 +83,9 @@ impl Clock for SystemClock {
     }
 
     fn wall(&self) -> WallMs {
-        SystemTime::now().into()
+        match &self.wall {
+            Some(wall) => wall(),
+            None => SystemTime::now().into(),
+        }
     }
 }

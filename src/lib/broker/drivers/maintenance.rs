@@ -13,6 +13,7 @@ use crate::broker::telemetry::notices::{FileOperation, Notice};
 use crate::os::{DESCRIPTORS, MAPPINGS, PrivateMemory};
 use crate::types::{Clock as _, SystemClock};
 
+use super::holdbacks::HoldbackWarnings;
 use super::quorum::ControllerClient;
 
 /// How often active logs are checked. This is the resolution of time-based configs such as `flush.ms`.
@@ -86,6 +87,7 @@ impl Maintenance {
     /// Compacts logs.
     pub async fn compaction(self: Arc<Self>) {
         let (mut has_failed, mut has_more) = (false, false);
+        let mut holdback_warnings = HoldbackWarnings::default();
         while self.metadata.config().cleaner {
             let (began, backs_off) = (self.clock.tick(), !std::mem::take(&mut has_more));
             // Sleep in steps, because `log.cleaner.backoff.ms` may be lowered during the wait.
@@ -107,6 +109,10 @@ impl Maintenance {
             // Report only the second failure in a row. A single one may be caused by a concurrent topic deletion.
             let had_failed = std::mem::replace(&mut has_failed, failure.is_some());
             self.disk.set_compaction_status(failure.filter(|_| had_failed));
+            let holdbacks = self.partitions.spawn_blocking("log compaction", Partitions::holdbacks).await;
+            for warning in holdback_warnings.update(self.clock.tick(), holdbacks.unwrap_or_default()) {
+                self.partitions.notices().log(&warning);
+            }
         }
     }
 

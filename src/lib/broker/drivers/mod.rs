@@ -2,6 +2,7 @@
 
 pub mod coordinators;
 pub mod groups;
+mod holdbacks;
 pub mod maintenance;
 pub mod quorum;
 pub mod replication;

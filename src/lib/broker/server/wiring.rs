@@ -30,13 +30,16 @@ use crate::broker::storage::disk::Disk;
 use crate::broker::storage::flushes::Flushes;
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::requests::RequestMetrics;
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, cordon};
 use crate::log::DataFolder;
 use crate::types::{BrokerId, SystemClock, Uuid, limits};
 
 /// Opens the data directory and the metadata log. Starts no task and opens no partition. Blocks.
 pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(Node, QuorumParts), StartError> {
     BrokerConfig::check(&config.settings)?;
+    if let Some(value) = config.settings.get(cordon::KEY) {
+        cordon::check(value, &config.data)?;
+    }
     let listeners = Listener::read_all(&config)?;
     let token_validators = token_validators(&config.settings, &listeners)?;
     // The first user can exist only if some listener authenticates clients.
@@ -44,7 +47,6 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
     let authorizer = authorizer_of(&config.settings, first_user.map(|user| user.name.as_str()))?;
     let dir = Arc::new(DataFolder::open(&config.data)?);
     discard_if_outdated(dir.path()).map_err(|error| StartError::Note { path: dir.path().to_owned(), error })?;
-    let clock = SystemClock::default();
     let metadata = Metadata::open(&config, &dir)?;
     let settings = metadata.config();
     let incarnation = random_id();
@@ -53,7 +55,9 @@ pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(N
     peers.joined(metadata.noted_cluster().unwrap_or(Uuid::ZERO));
     let (quorum, parts) = QuorumHandle::open(&config, incarnation, settings.quorum_election_ms, dir.path())?;
     let partitions = Partitions::new(config.node_id, Arc::clone(&dir));
-    peers.clocks = Arc::clone(&partitions.faults().clocks);
+    let cluster_clock = Arc::clone(&partitions.faults().clocks);
+    peers.clocks = Arc::clone(&cluster_clock);
+    let clock = if config.cluster.is_some() { SystemClock::with_wall(move || cluster_clock.now()) } else { SystemClock::default() };
     peers.deadlines = Deadlines::read(&config.settings, &settings);
     peers.security = PeerSecurity::load(&config, authorizer.as_ref(), partitions.shared_notices()).map_err(StartError::Tls)?;
     let mut seed = [0; 8];

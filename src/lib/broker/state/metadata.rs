@@ -14,7 +14,7 @@ use crate::broker::config::{ServerConfig, address_text};
 use crate::broker::error::{KAFKAS_LOG, MetadataError};
 use crate::broker::runtime::lock::poisoned;
 use crate::broker::storage::partitions::{ReconcileTarget, Topic};
-use crate::config::{BrokerConfig, Layers, Settings};
+use crate::config::{BrokerConfig, Layers, Settings, cordon};
 use crate::controller::{Broker, ClusterImage, Resource};
 use crate::log::{DataFolder, FolderMeta};
 use crate::replica::ReplicaError;
@@ -151,6 +151,16 @@ impl Metadata {
     /// Returns the effective broker config.
     pub fn config(&self) -> Arc<BrokerConfig> {
         Arc::clone(&self.config.read().unwrap_or_else(poisoned))
+    }
+
+    /// Returns whether this node's static config cordons it.
+    pub(crate) fn has_static_cordon(&self) -> bool {
+        cordon::is_set_in(&self.fixed) == Some(true)
+    }
+
+    /// Returns whether this node's effective config cordons it.
+    pub(crate) fn is_cordoned(&self) -> bool {
+        cordon::is_set_in(self.layers(&self.image()).node).unwrap_or_else(|| self.has_static_cordon())
     }
 
     /// Subscribes to metadata updates.

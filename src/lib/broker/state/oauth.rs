@@ -16,6 +16,7 @@ use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::client::http::{HttpClient, HttpEndpoint, HttpPolicy, Method};
 use crate::client::{SecurityConfig, StoreSource, TrustStore};
 use crate::config::{self, JAAS, Scope, Settings};
+use crate::types::WallMs;
 
 const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -92,7 +93,7 @@ impl TokenValidator {
     }
 
     /// Returns the token's user, and how much longer the token is accepted.
-    pub async fn validate(self: &Arc<Self>, token: &str) -> Result<(String, Duration), TokenError> {
+    pub async fn validate(self: &Arc<Self>, token: &str, now: WallMs) -> Result<(String, Duration), TokenError> {
         let received = Instant::now();
         let keys = || Arc::clone(&self.cache.borrow().keys);
         if self.cache.borrow().refresh_at <= received {
@@ -109,7 +110,7 @@ impl TokenValidator {
             self.reload(received).await;
             claims = keys().verify(token);
         }
-        self.expected.check(&claims?, jiff::Timestamp::now().as_duration().as_secs_f64())
+        self.expected.check(&claims?, now.0 as f64 / 1000.0 + received.elapsed().as_secs_f64())
     }
 
     /// Returns once a load that began after `since` has ended, or at once during the issuer's `Retry-After`. A load continues if the

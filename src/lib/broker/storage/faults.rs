@@ -26,7 +26,7 @@ pub struct StorageFaults {
     supervisor: Supervisor,
     /// Notified when a read may have made a segment suspect.
     pub(crate) suspected: Notify,
-    /// Pauses expiry while this node's clock is wrong.
+    /// Pauses expiry while the nodes do not agree on the time.
     pub(crate) clocks: Arc<PeerClocks>,
     /// Counters since the start.
     pub(crate) damaged_files: AtomicU64,

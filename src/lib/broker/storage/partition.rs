@@ -509,4 +509,8 @@ impl Observer for BrokerObserver {
     fn is_clock_trusted(&self) -> bool {
         self.faults.clocks.is_trusted()
     }
+
+    fn file_lag_ms(&self) -> i64 {
+        self.faults.clocks.file_lag_ms()
+    }
 }

@@ -42,12 +42,19 @@ pub(crate) enum Notice {
          its old files stay in {} until it is in sync", copy.display())]
     StaleReplica { tp: TopicPartition, copy: PathBuf },
     #[error(
-        "this node's clock is {} s {} the other nodes' clocks: records, offsets and producers do not expire here until it is corrected",
+        "this node's clock is {} s {} the other nodes' clocks: the node uses their time until its own is corrected",
         ahead_s.unsigned_abs(), if *ahead_s > 0 { "ahead of" } else { "behind" }
     )]
     ClockSkew { ahead_s: i64 },
     #[error("this node's clock agrees with the other nodes' again")]
     ClockAgrees,
+    #[error("no majority of the nodes' clocks agrees to within a minute: nothing expires on this node until they are corrected")]
+    ClocksDisagree,
+    #[error(
+        "node {replica} holds back the removal of expired tombstones and transaction markers in {count} partition(s), such as {example}, \
+         so they keep growing: start that node and check that it compacts its logs, or reassign its replicas with 'klog topic replicas'"
+    )]
+    RemovalBlocked { replica: BrokerId, count: usize, example: TopicPartition },
     #[error(
         "stopped waiting for node {heir} on partitions that are empty after a power failure: it will discard its records for \
          them"
@@ -132,6 +139,8 @@ impl Notice {
             Notice::StaleReplica { .. } => (Level::WARN, "stale_replica"),
             Notice::ClockSkew { .. } => (Level::WARN, "clock_skew"),
             Notice::ClockAgrees => (Level::INFO, "clock_corrected"),
+            Notice::ClocksDisagree => (Level::WARN, "clock_skew"),
+            Notice::RemovalBlocked { .. } => (Level::WARN, "tombstone_removal_blocked"),
             Notice::RecoveryTimeout { .. } => (Level::WARN, "recovery_timeout"),
             Notice::Unregistered => (Level::ERROR, "unregistered"),
             Notice::MetadataStalled => (Level::ERROR, "metadata_stalled"),

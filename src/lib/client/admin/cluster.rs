@@ -1,8 +1,10 @@
 //! Admin calls that describe the brokers and their log directories.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::task::JoinSet;
 
 use super::{Admin, ClientError, parse_partition};
@@ -12,6 +14,8 @@ use crate::types::{BrokerId, OrderBy as _, TopicPartition};
 use crate::wire::api::Api;
 use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
 use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
+
+const CORDON_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A cluster as one broker describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,6 +127,19 @@ impl Admin {
         }
         dirs.order_by(|a, b| (a.broker, &a.path).cmp(&(b.broker, &b.path)));
         Ok((dirs, failed))
+    }
+
+    /// Returns those of `brokers` that report all their log directories as cordoned (KIP-1066), and therefore take no new replicas.
+    ///
+    /// Use it for planning. A broker that is too old, denies the request or does not respond within two seconds is left out.
+    pub async fn cordoned_brokers(&self, brokers: impl IntoIterator<Item = BrokerId>) -> BTreeSet<BrokerId> {
+        let request = &DescribeLogDirsRequest { topics: Some(Vec::new()) };
+        let check = |id| async move {
+            let response = self.client.request(Target::Broker(id), request).total_timeout(CORDON_TIMEOUT).send().await.ok()?;
+            let is_cordoned = !response.results.is_empty() && response.results.iter().all(|dir| dir.is_cordoned);
+            is_cordoned.then_some(id)
+        };
+        join_all(brokers.into_iter().map(check)).await.into_iter().flatten().collect()
     }
 }
 

@@ -62,7 +62,9 @@ impl ClusterState {
         let quorum = timeout(QUORUM_TIMEOUT, client.admin().describe_quorum()).await;
         let quorum = quorum.map_err(|_| ClusterError::NoController { within: QUORUM_TIMEOUT })??;
         let (cluster, moving) = client.admin().after_reassignments().await?;
-        let others: Vec<BrokerId> = self.ids().into_iter().filter(|other| *other != id).collect();
+        let available = cluster.brokers.keys().copied().filter(|other| *other != id && self.is_available(*other));
+        let cordoned = client.admin().cordoned_brokers(available).await;
+        let others: Vec<BrokerId> = self.ids().into_iter().filter(|other| *other != id && !cordoned.contains(other)).collect();
         // Both checks are needed: metadata still lists a node that just died, and a running node may be isolated, fenced or unregistered.
         let serves = |other: BrokerId| self.is_available(other) && cluster.brokers.contains_key(&other);
         check_majority_without(id, &quorum, serves)?;

@@ -1,7 +1,8 @@
 //! Checks that started nodes are ready, and opens the connections from `klog cluster` commands to nodes.
 //!
 //! An open port proves nothing, because it is bound before the node starts. A node is ready once it acknowledges a test record that all
-//! started nodes have replicated. The probe creates a temporary topic for that record and deletes it afterwards.
+//! started nodes have replicated. The probe creates a temporary topic for that record and deletes it afterwards. A cordoned node
+//! takes no new replica, so it is ready once it has joined and accepts clients.
 
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, Reques
 use crate::wire::api::k03_metadata::{MetadataRequest, MetadataResponse, RequestTopic as AskedTopic};
 use crate::wire::api::k19_create_topics::{CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic};
 use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeletedTopic};
+use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
 use crate::wire::api::k51_alter_user_scram_credentials::{AlterUserScramCredentialsRequest, RequestUpsertion};
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
@@ -36,6 +38,8 @@ const PRODUCE_VERSION_MAX: i16 = 12;
 const METADATA_VERSION: i16 = 12;
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
+/// The first version of DescribeLogDirs that reports cordons.
+const LOG_DIRS_VERSION: i16 = 5;
 
 /// The last failure of a probe step that timed out.
 #[derive(Clone, Debug, Default)]
@@ -164,8 +168,8 @@ pub async fn wait_until_ready(nodes: &[NodeAddress], secret: &str, topics: &[Top
     let Some(first) = nodes.first() else { return Ok(()) };
     retry_on_each(nodes, deadline, |node, _| async move { connect_as_client(&node, secret).await.map(drop) }).await?;
     retry_until(None, deadline, || check_registered(first, nodes, secret)).await?;
-    retry_until(None, deadline, || create_probe_topic(first, nodes, secret)).await?;
-    retry_on_each(nodes, deadline, |node, partition| async move { produce(&node, secret, partition).await }).await?;
+    let leaders = retry_until(None, deadline, || create_probe_topic(first, nodes, secret)).await?;
+    retry_on_each(&leaders, deadline, |node, partition| async move { produce(&node, secret, partition).await }).await?;
     retry_until(Some(first.id), deadline, || delete_probe_topic(first, secret)).await?;
     ensure_topics(first, secret, topics, deadline).await
 }
@@ -216,8 +220,26 @@ async fn check_registered(any: &NodeAddress, nodes: &[NodeAddress], secret: &str
     }
 }
 
-/// Creates the probe topic. Node `i` of `nodes` leads partition `i`. All nodes are replicas, and `min.insync.replicas` requires them all.
-async fn create_probe_topic(any: &NodeAddress, nodes: &[NodeAddress], secret: &str) -> Result<(), String> {
+/// Returns the nodes that do not report a cordon. One that is too old for the request has none.
+async fn uncordoned(nodes: &[NodeAddress], secret: &str) -> Vec<NodeAddress> {
+    let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
+    let mut found = Vec::new();
+    for node in nodes {
+        let response = call_internal(node, secret, LOG_DIRS_VERSION, &request).await;
+        if !response.is_ok_and(|response| response.results.iter().any(|dir| dir.is_cordoned)) {
+            found.push(node.clone());
+        }
+    }
+    found
+}
+
+/// Creates the probe topic on the nodes that are not cordoned, and returns them. Node `i` of those leads partition `i`. All of them are
+/// replicas, and `min.insync.replicas` requires them all.
+async fn create_probe_topic(any: &NodeAddress, nodes: &[NodeAddress], secret: &str) -> Result<Vec<NodeAddress>, String> {
+    let nodes = uncordoned(nodes, secret).await;
+    if nodes.is_empty() {
+        return Ok(nodes);
+    }
     let ids: Vec<i32> = nodes.iter().map(|node| node.id.get()).collect();
     let assignment = |(partition, first): (i32, usize)| {
         let mut broker_ids = ids.clone();
@@ -241,7 +263,7 @@ async fn create_probe_topic(any: &NodeAddress, nodes: &[NodeAddress], secret: &s
             delete_probe_topic(any, secret).await?;
             Err("the probe topic from an earlier start still existed".to_owned())
         }
-        result => with_context("CreateTopics", result),
+        result => with_context("CreateTopics", result).map(|()| nodes),
     }
 }
 

@@ -422,7 +422,7 @@ impl Log {
         let failed = |source| LogError::Io { path: self.dir.to_path_buf(), source };
         let (mut sources, mut end, mut dirty, mut is_overdue) = (Vec::new(), clean_to, 0u64, false);
         for (segment, next) in self.segments.iter().zip(self.segments.iter().skip(1)).skip(first) {
-            let age = now.0.saturating_sub(segment.newest_time(&self.dir).map_err(failed)?);
+            let age = now.0.saturating_sub(segment.newest_time(self.file_lag_ms, &self.dir).map_err(failed)?);
             // A producer's clock may be ahead of the broker's.
             let is_young = age.max(0) < topic.min_compaction_lag_ms;
             if next.base > cleanable_end || (next.base > clean_to && is_young) {

@@ -229,7 +229,9 @@ impl Log {
             self.active_mut().index_max_timestamp(&dir).map_err(failed)?;
             self.active_mut().write_indexes(&dir, is_written).map_err(failed)?;
         }
-        self.producers.expire(now, self.config.producer_expiry_ms);
+        if self.is_clock_trusted {
+            self.producers.expire(now, self.config.producer_expiry_ms);
+        }
         if self.first_base() < self.end {
             self.take_snapshot().map_err(failed)?;
         }

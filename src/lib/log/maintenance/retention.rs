@@ -31,7 +31,7 @@ impl Log {
                 break;
             }
             let is_expired = match topic.retention_ms.filter(|_| delete && self.is_clock_trusted) {
-                Some(ms) => segment.is_older_than(now.0.saturating_sub(ms), &dir).map_err(io_at(&*dir))?,
+                Some(ms) => segment.is_older_than(now.0.saturating_sub(ms), self.file_lag_ms, &dir).map_err(io_at(&*dir))?,
                 None => false,
             };
             let is_over_size = delete && topic.retention_bytes.is_some_and(|limit| left - segment.bytes_len >= limit.max(0).unsigned_abs());

@@ -163,6 +163,7 @@ impl Log {
             cleaned_to: Offset::ZERO,
             removal,
             is_clock_trusted: true,
+            file_lag_ms: 0,
             gapless_from: listing.gapless_from,
             truncations_count: 0,
             truncation: TruncationState::Idle,

@@ -483,17 +483,15 @@ impl Segment {
     /// Returns whether all records are older than `time`, in milliseconds since the Unix epoch.
     ///
     /// Retention deletes the segment on this result, so the batches after the last index entry are checked too.
-    pub(in crate::log) fn is_older_than(&self, time: i64, dir: &Path) -> io::Result<bool> {
+    pub(in crate::log) fn is_older_than(&self, time: i64, file_lag_ms: i64, dir: &Path) -> io::Result<bool> {
         if let Some(damage) = &self.health.damage {
-            let modified = || {
-                std::fs::metadata(FileKind::Log.path(dir, self.base)).and_then(|file| file.modified()).map_or(self.created_at, WallMs::from)
-            };
+            let modified = || self.modified_at(file_lag_ms, dir).unwrap_or(self.created_at);
             let newest =
                 self.cached_max_timestamp().map_or_else(|| modified().max(self.created_at).0, |max_timestamp| max_timestamp.timestamp);
             // The timestamp may have come from the damaged index.
             return Ok(newest < time && damage.flaw.file() != FileKind::TimeIndex);
         }
-        if self.newest_time(dir)? >= time {
+        if self.newest_time(file_lag_ms, dir)? >= time {
             return Ok(false);
         }
         let last = self.headers(self.position_at_most(self.bytes_len, dir)?, dir)?;
@@ -502,11 +500,16 @@ impl Segment {
 
     /// Returns the timestamp that retention uses: the largest record timestamp, or else the file's modification time (Kafka's
     /// `LogSegment.largestTimestamp`).
-    pub(in crate::log) fn newest_time(&self, dir: &Path) -> io::Result<i64> {
+    pub(in crate::log) fn newest_time(&self, file_lag_ms: i64, dir: &Path) -> io::Result<i64> {
         Ok(match self.max_timestamp(dir)? {
             Some(max_timestamp) => max_timestamp.timestamp,
-            None => WallMs::from(std::fs::metadata(FileKind::Log.path(dir, self.base))?.modified()?).0,
+            None => self.modified_at(file_lag_ms, dir)?.0,
         })
+    }
+
+    fn modified_at(&self, file_lag_ms: i64, dir: &Path) -> io::Result<WallMs> {
+        let modified = WallMs::from(std::fs::metadata(FileKind::Log.path(dir, self.base))?.modified()?);
+        Ok(WallMs(modified.0.saturating_add(file_lag_ms)))
     }
 
     /// Returns the timestamp of the first batch, or else the segment's creation time.

@@ -135,7 +135,7 @@ fn compaction_preserves_the_age_of_records_without_timestamps() {
     }
     compact(&mut log, |_| ());
     assert_eq!(log.segments_count(), 2);
-    assert_eq!(log.segments[0].newest_time(log.dir()).expect("has a file"), NOW.0 - 2000);
+    assert_eq!(log.segments[0].newest_time(0, log.dir()).expect("has a file"), NOW.0 - 2000);
 }
 
 /// Returns the latest non-transactional record of each key.

@@ -236,6 +236,20 @@ fn records_without_timestamps_use_the_file_modification_time() {
     }
 }
 
+#[test]
+fn a_slow_machine_clock_does_not_age_records_without_timestamps() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut log = open(dir.path(), &config(&[("retention.ms", "1000")]), CLEAN);
+    log.append_as_leader(&batch(&[b"timeless"], -1), epoch(0), NOW).expect("appends");
+    log.roll(NOW).expect("rolls");
+    log.set_file_lag_ms(5000);
+    for (age_ms, left) in [(6000, 1), (6001, 0)] {
+        set_age(&log.dir().join(format!("{:020}.log", 0)), age_ms);
+        log.retain(NOW, log.end(), true).expect("retention succeeds");
+        assert_eq!((log.end() - log.start()).get(), left, "{age_ms}");
+    }
+}
+
 /// Sets a file's modification time to `ms` before [`NOW`].
 pub(super) fn set_age(path: &Path, ms: i64) {
     let at = UNIX_EPOCH + Duration::from_millis((NOW.0 - ms).unsigned_abs());
@@ -433,7 +447,7 @@ fn max_timestamp_in_the_middle_of_a_segment_survives_a_crash() {
     drop(log);
     let log = open(dir.path(), &config, DIED);
     assert_eq!(log.offset_for_time(NOW, log.end(), ReadFrom::Disk).expect("looks up").map(|found| found.offset), Some(offset(100)));
-    assert!(!log.active().is_older_than(NOW.0, log.dir()).expect("looks up"), "retention would delete it");
+    assert!(!log.active().is_older_than(NOW.0, 0, log.dir()).expect("looks up"), "retention would delete it");
 }
 
 /// An append must neither leave a hole nor recreate a deleted segment.

@@ -17,6 +17,7 @@ mod native;
 #[cfg(target_os = "macos")]
 #[path = "macos.rs"]
 mod native;
+mod uptime;
 #[cfg(not(any(target_os = "linux", target_os = "macos")))]
 compile_error!("klog supports only Linux and macOS");
 
@@ -31,6 +32,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 pub use calls::*;
 pub use native::*;
+pub(crate) use uptime::uptime;
 
 /// `MSG_NOSIGNAL`, which `nix` does not define for every system. A send to a closed socket then raises no SIGPIPE.
 pub const NO_SIGPIPE: MsgFlags = MsgFlags::from_bits_retain(nix::libc::MSG_NOSIGNAL);

@@ -5,9 +5,11 @@ use crate::wire::codec::message;
 
 message! {
     /// The BrokerReport request. `replica_limit` is the number of partition replicas that fit in the broker's memory.
+    /// `is_cordoned` is whether its static config sets `cordoned.log.dirs`.
     BrokerReportRequest {
         replica_limit: i64 => 0..,
         logs: Vec<LogEpoch> => 0..,
+        is_cordoned: bool => 0..; tag 0,
     }
     /// The latest leader epoch in a log that was written under discarded metadata.
     LogEpoch {

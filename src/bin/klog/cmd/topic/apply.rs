@@ -13,7 +13,7 @@ use klog::config::Scope as ConfigScope;
 use klog::toolkit::reassignment::{self, ReplicaChange};
 use klog::toolkit::redrive::LEDGER_PREFIX;
 use klog::toolkit::topic_config::{may_retain_less, policy_of, retains_less, values_equal};
-use klog::types::{TopicName, TopicNameError};
+use klog::types::{BrokerId, TopicName, TopicNameError};
 use serde_json::{Value, json};
 
 use super::{delete, replicas};
@@ -107,12 +107,17 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         return Err(failure.hint("to delete every topic, run: klog topic delete -r '.*'").into());
     }
     let session = Session::open_current(ctx)?;
-    let cluster = match declared.values().any(|topic| topic.replicas.is_some()) {
+    let declares_replicas = declared.values().any(|topic| topic.replicas.is_some());
+    let cluster = match declares_replicas {
         true => Arc::new(session.block_on(session.client.admin().after_reassignments())?.0),
         false => session.block_on(session.client.metadata(Topics::All))?,
     };
     let configs = session.block_on(configs(&session.client, &cluster, &declared))?;
-    let steps = plan(&declared, &cluster, &configs, prune);
+    let cordoned = match declares_replicas {
+        true => session.block_on(session.client.admin().cordoned_brokers(cluster.brokers.keys().copied())),
+        false => BTreeSet::new(),
+    };
+    let steps = plan(&declared, &cluster, &cordoned, &configs, prune);
     if steps.is_empty() {
         out.info(format!("no changes: topics already match {}", if path == "-" { "stdin" } else { path }));
     }
@@ -170,7 +175,11 @@ pub async fn differences(client: &Client, described: &[Topic]) -> anyhow::Result
         (what, _, None) => format!("topic '{}' ({what})", step.topic()),
     };
     // The broker may not know a topic that was just created.
-    Ok(plan(&declared, &cluster, &configs, false).iter().filter(|step| !matches!(step, Step::Create(_))).map(line).collect())
+    Ok(plan(&declared, &cluster, &BTreeSet::new(), &configs, false)
+        .iter()
+        .filter(|step| !matches!(step, Step::Create(_)))
+        .map(line)
+        .collect())
 }
 
 fn read(path: &str) -> anyhow::Result<Declared> {
@@ -199,7 +208,13 @@ async fn configs(client: &Client, cluster: &Cluster, declared: &Declared) -> any
 }
 
 /// Returns the steps in execution order. Deletions come last.
-fn plan(declared: &Declared, cluster: &Cluster, configs: &BTreeMap<String, Vec<ConfigEntry>>, prune: bool) -> Vec<Step> {
+fn plan(
+    declared: &Declared,
+    cluster: &Cluster,
+    cordoned: &BTreeSet<BrokerId>,
+    configs: &BTreeMap<String, Vec<ConfigEntry>>,
+    prune: bool,
+) -> Vec<Step> {
     let mut steps = Vec::new();
     for (name, wanted) in declared {
         match cluster.topics.get(name) {
@@ -207,7 +222,7 @@ fn plan(declared: &Declared, cluster: &Cluster, configs: &BTreeMap<String, Vec<C
             Some(topic) => {
                 steps.extend(partitions_step(topic, wanted));
                 steps.extend(config_steps(name, wanted, configs.get(name.as_str()).map_or(&[], Vec::as_slice), prune));
-                steps.extend(replicas_step(cluster, topic, wanted));
+                steps.extend(replicas_step(cluster, cordoned, topic, wanted));
             }
         }
     }
@@ -243,11 +258,11 @@ fn partitions_step(topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
     })
 }
 
-fn replicas_step(cluster: &Cluster, topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
+fn replicas_step(cluster: &Cluster, cordoned: &BTreeSet<BrokerId>, topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
     let to = usize::try_from(wanted.replicas?).ok()?;
     let from = topic.partitions.iter().map(|partition| partition.replicas.len()).find(|from| *from != to)?;
     let name = topic.name.clone();
-    Some(match reassignment::plan_replication_factor(cluster, topic, to) {
+    Some(match reassignment::plan_replication_factor(cluster, topic, to, cordoned) {
         Ok(_) => Step::Replicas { topic: name, from, to },
         Err(failure) => Step::Impossible { topic: name, reason: failure.message },
     })
@@ -350,8 +365,11 @@ fn perform(session: &Session, steps: &[Step], dry_run: bool, report: &mut Report
             // Plan again, to include the partitions that an earlier step added.
             let (cluster, _) = session.block_on(admin.after_reassignments())?;
             let now = cluster.topics.get(topic).ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
-            let changes: Vec<ReplicaChange> =
-                reassignment::plan_replication_factor(&cluster, now, *to)?.into_iter().filter(|change| change.from != change.to).collect();
+            let cordoned = session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
+            let changes: Vec<ReplicaChange> = reassignment::plan_replication_factor(&cluster, now, *to, &cordoned)?
+                .into_iter()
+                .filter(|change| change.from != change.to)
+                .collect();
             if replicas::start(session, &changes, report)?.len() < changes.len() {
                 return Err(Failure::failed("not_moved", format!("topic '{topic}': some partition reassignments did not start")).into());
             }

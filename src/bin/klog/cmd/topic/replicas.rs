@@ -108,9 +108,13 @@ fn run(args: ReplicasArgs, ctx: &Context) -> anyhow::Result<()> {
         Action::Cancel => cancel(&session, &tps, args.confirm, &mut report)?,
         Action::Assign(_) | Action::Spread { .. } => {
             let (cluster, moving) = session.block_on(session.client.admin().after_reassignments())?;
+            let cordoned = match action {
+                Action::Spread { .. } => session.block_on(session.client.admin().cordoned_brokers(cluster.brokers.keys().copied())),
+                Action::Show | Action::Cancel | Action::Assign(_) => BTreeSet::new(),
+            };
             let mut changes = Vec::new();
             for topic in topics.iter().map(|topic| cluster.topics.get(&topic.name).unwrap_or(topic)) {
-                for change in plan(&cluster, topic, &action, &wanted)? {
+                for change in plan(&cluster, &cordoned, topic, &action, &wanted)? {
                     match moving.iter().find(|moving| moving.tp == change.tp) {
                         Some(moving) => changes.push(ReplicaChange { from: moving.origin(), ..change }),
                         None if change.from == change.to => add_row(&mut report, &change, "as it is"),
@@ -154,6 +158,7 @@ fn parse_brokers(list: &str) -> Result<BrokerIds, InvalidValue> {
 
 fn plan(
     cluster: &Cluster,
+    cordoned: &BTreeSet<BrokerId>,
     topic: &TopicInfo,
     action: &Action,
     wanted: &impl Fn(&PartitionInfo) -> bool,
@@ -172,7 +177,7 @@ fn plan(
             }
         }
         Action::Spread { count, on } => {
-            changes = reassignment::plan(cluster, topic, &partitions, *count, on)?;
+            changes = reassignment::plan(cluster, topic, &partitions, *count, on, cordoned)?;
         }
     }
     Ok(changes)

@@ -7,7 +7,7 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
 use crate::config::share::DEAD_LETTER_TOPIC;
-use crate::config::{Kind, Source};
+use crate::config::{Kind, Source, cordon};
 use crate::controller::{Command, ConfigChange, ConfigUpdate, Operation, Reply, Resource};
 use crate::types::{BrokerId, CollectMap as _};
 use crate::wire::error::ErrorCode;
@@ -125,6 +125,12 @@ pub async fn alter(cx: &Context, requested: Vec<ResourceChange>, validate_only: 
     for ResourceChange { resource_type, resource_name, change } in requested {
         let allowed = authorize(cx, AclOperation::AlterConfigs, resource_type, &resource_name);
         let checked = allowed.and_then(|()| Ok((resource_to_change(cx, resource_type, &resource_name)?, change?)));
+        if let Ok((_, change)) = &checked
+            && let Err(failure) = check_cordon(cx, resource_type, &resource_name, added_values(change))
+        {
+            results.push((resource_type, resource_name, Err(failure)));
+            continue;
+        }
         if checked.as_ref().is_ok_and(|(_, change)| sets_dead_letter_topic(change)) {
             if older_broker.is_none() {
                 older_broker = Some(cx.node.share_service.broker_without_dead_letters().await);
@@ -160,6 +166,37 @@ pub async fn alter(cx: &Context, requested: Vec<ResourceChange>, validate_only: 
         })),
     }
     results
+}
+
+/// Checks `cordoned.log.dirs` among the new `values` of a resource, if that is this broker. No other node knows its directory.
+pub fn check_cordon<'a>(
+    cx: &Context,
+    resource_type: i8,
+    resource_name: &str,
+    values: impl IntoIterator<Item = (&'a String, &'a Option<String>)>,
+) -> Result<(), Failure> {
+    if resource_type != kind::BROKER || resource_name.parse() != Ok(cx.node.id().get()) {
+        return Ok(());
+    }
+    for (_, value) in values.into_iter().filter(|(name, _)| *name == cordon::KEY) {
+        let checked = cordon::check(value.as_deref().unwrap_or_default(), &cx.node.config.data);
+        checked.map_err(|error| (ErrorCode::InvalidRequest, error.to_string()))?;
+    }
+    Ok(())
+}
+
+/// Returns the values that a change sets or appends, with their keys.
+fn added_values(change: &ConfigUpdate) -> Vec<(&String, &Option<String>)> {
+    match change {
+        ConfigUpdate::Each(operations) => {
+            let added = operations.iter().filter_map(|(name, operation)| match operation {
+                Operation::Set(value) | Operation::Append(value) => Some((name, value)),
+                Operation::Delete | Operation::Subtract(_) => None,
+            });
+            added.collect()
+        }
+        ConfigUpdate::All(pairs) => pairs.iter().map(|(name, value)| (name, value)).collect(),
+    }
 }
 
 fn sets_dead_letter_topic(change: &ConfigUpdate) -> bool {

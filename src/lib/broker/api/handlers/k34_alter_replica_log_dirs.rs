@@ -11,14 +11,21 @@ use crate::wire::error::ErrorCode;
 
 use super::{log_dir, merged, once};
 
-/// A move to the only directory succeeds without doing anything. Any other directory gets LOG_DIR_NOT_FOUND.
+/// A move to the only directory succeeds without doing anything, unless it is cordoned. Any other directory gets LOG_DIR_NOT_FOUND.
 pub async fn handle(cx: &Context, _version: i16, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     let authorized = cx.may(AclOperation::Alter, AclResource::Cluster);
     let table = cx.node.partitions.table();
     let own_dir = log_dir(cx);
+    let is_cordoned = cx.node.metadata.is_cordoned();
     let mut response = AlterReplicaLogDirsResponse::default();
     for dir in request.dirs {
-        let found = authorized.and(if dir.path == own_dir { Ok(()) } else { Err(ErrorCode::LogDirNotFound) });
+        let found = authorized.and(if dir.path != own_dir {
+            Err(ErrorCode::LogDirNotFound)
+        } else if is_cordoned {
+            Err(ErrorCode::InvalidReplicaAssignment)
+        } else {
+            Ok(())
+        });
         for topic in merged(dir.topics, |topic| topic.name.clone(), |first, repeat| first.partitions.extend(repeat.partitions)) {
             let partitions = once(topic.partitions, |index| *index).map(|index| {
                 let outcome = found.and_then(|()| check_hosted(cx, &table, &topic.name, index));

@@ -52,7 +52,7 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeLogDirsRequest
         topics: topics.collect(),
         total_bytes: in_i64(total_bytes),
         usable_bytes: in_i64(usable_bytes),
-        ..ResponseResult::default()
+        is_cordoned: cx.node.metadata.is_cordoned(),
     };
     DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() }
 }

@@ -9,6 +9,10 @@ use crate::wire::error::ErrorCode;
 
 use super::configs::{Failure, ResourceChange, alter};
 
+/// The operations of Kafka's `AlterConfigOp.OpType` that add a value.
+pub const SET: i8 = 0;
+pub const APPEND: i8 = 2;
+
 /// Applies the operations to each resource.
 pub async fn handle(cx: &Context, _version: i16, request: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
     let requested = request.resources.into_iter().map(|resource| ResourceChange {
@@ -27,9 +31,9 @@ pub async fn handle(cx: &Context, _version: i16, request: IncrementalAlterConfig
 /// Kafka's `AlterConfigOp.OpType`.
 fn operation(config: RequestConfig) -> Result<(String, Operation), Failure> {
     let operation = match config.config_operation {
-        0 => Operation::Set(config.value),
+        SET => Operation::Set(config.value),
         1 => Operation::Delete,
-        2 => Operation::Append(config.value),
+        APPEND => Operation::Append(config.value),
         3 => Operation::Subtract(config.value),
         other => return Err((ErrorCode::InvalidRequest, format!("Unknown operation {other} on {}.", config.name))),
     };

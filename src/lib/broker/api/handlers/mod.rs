@@ -71,7 +71,7 @@ mod configs;
 mod groups;
 mod share;
 
-pub use configs::config_resource;
+pub use configs::{check_cordon, config_resource};
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -49,6 +49,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const RECOVERY_SESSIONS_MAX: u32 = 5;
 /// How long a start waits for the controller to record this node's replica limit.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a start waits for the clocks of brokers that neither respond nor refuse the connection.
+const CLOCKS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a shutdown waits to hand over partition and quorum leadership.
 const HANDOVER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
@@ -102,6 +104,7 @@ impl Lifecycle {
             return Err(MetadataError::OldMetadata { path: self.partitions.dir().path().to_owned() }.into());
         }
         self.adopt(incarnation)?;
+        self.wait_for_clocks().await;
         let (reply, opened) = oneshot::channel();
         let mut incomplete = IncompleteLogs::default();
         if self.quorum.applier.send(applier::ApplierCommand::Open(reply)).is_ok()
@@ -138,6 +141,18 @@ impl Lifecycle {
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
+    }
+
+    /// Waits until each other broker has sent its time in a handshake or is known to have exited, so that the logs open with the cluster
+    /// time.
+    async fn wait_for_clocks(&self) {
+        let image = self.metadata.image();
+        let others = image.brokers().filter(|broker| broker.id != self.metadata.node_id() && broker.internal.is_some());
+        let others: Vec<BrokerId> = others.map(|broker| broker.id).collect();
+        let mut reach = self.peers.reach();
+        let all_known = reach.wait_for(|reach| others.iter().all(|id| reach.connected.contains(id) || reach.dead.contains(id)));
+        // A broker that responds later votes then.
+        let _ = tokio::time::timeout(CLOCKS_TIMEOUT, all_known).await;
     }
 
     /// Returns whether the metadata has a later registration of this broker.

@@ -1,4 +1,4 @@
-//! Sends and handles BrokerReport: a broker's replica limit, and the leader epochs that its logs have from discarded metadata.
+//! Sends and handles BrokerReport: a broker's replica limit and static cordon, and the leader epochs that its logs have from discarded metadata.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -22,8 +22,9 @@ impl ControllerClient {
     /// Retries until the controller has the report. Returns at once if there is nothing new, or if the controller is too old for it.
     pub(super) async fn report(&self, logs: Vec<LogEpoch>) {
         let me = self.metadata.node_id();
-        let request = BrokerReportRequest { replica_limit: i64::try_from(*REPLICA_LIMIT).unwrap_or(i64::MAX), logs };
-        while !request.logs.is_empty() || self.replica_limit_of(me) != Some(*REPLICA_LIMIT) {
+        let is_cordoned = self.metadata.has_static_cordon();
+        let request = BrokerReportRequest { replica_limit: i64::try_from(*REPLICA_LIMIT).unwrap_or(i64::MAX), logs, is_cordoned };
+        while !request.logs.is_empty() || self.replica_limit_of(me) != Some(*REPLICA_LIMIT) || self.has_static_cordon(me) != is_cordoned {
             let response = match self.controller_id() {
                 Some(controller) if controller == me => Some(self.handle_report(me, &request).await),
                 // A controller that supports this API records its own limit with its first change.
@@ -40,7 +41,7 @@ impl ControllerClient {
         }
     }
 
-    /// Reports the replica limit whenever the metadata lacks it, as it does when the first upgraded node becomes the controller.
+    /// Reports the replica limit and the cordon whenever the metadata lacks them, as it does when the first upgraded node becomes the controller.
     pub(super) async fn keep_limit_reported(&self) {
         let mut updates = self.metadata.watch();
         while updates.changed().await.is_ok() {
@@ -51,6 +52,9 @@ impl ControllerClient {
     /// Commits a broker's report, if this node is the controller.
     pub(crate) async fn handle_report(&self, broker: BrokerId, request: &BrokerReportRequest) -> BrokerReportResponse {
         let committed: Result<(), ControlError> = async {
+            if self.has_static_cordon(broker) != request.is_cordoned {
+                self.commit_locally(InternalCommand::Annotate(Annotation::StaticCordon(broker, request.is_cordoned))).await?;
+            }
             if let Some(limit) = usize::try_from(request.replica_limit).ok().filter(|limit| self.replica_limit_of(broker) != Some(*limit)) {
                 self.commit_locally(InternalCommand::Annotate(Annotation::ReplicaLimit(broker, limit))).await?;
             }
@@ -62,6 +66,10 @@ impl ControllerClient {
         }
         .await;
         BrokerReportResponse { error_code: committed.map_or_else(|error| to_wire::control(&error).code(), |()| 0) }
+    }
+
+    fn has_static_cordon(&self, broker: BrokerId) -> bool {
+        self.metadata.image().annotations().static_cordons.get(&broker) == Some(&true)
     }
 
     fn replica_limit_of(&self, broker: BrokerId) -> Option<usize> {

@@ -275,7 +275,7 @@ impl SaslExchange<'_> {
         let (authorization_id, token) = parse_bearer_message(message).ok_or(ScramError::Malformed("message"))?;
         let validator =
             self.cx.node.token_validators.get(&self.cx.listener.name).expect("a listener that offers OAUTHBEARER has a validator");
-        let (user, valid_for) = match Box::pin(validator.validate(token)).await {
+        let (user, valid_for) = match Box::pin(validator.validate(token, self.cx.node.clock().wall())).await {
             Ok(valid) => valid,
             Err(error) => {
                 self.log_failure(error.to_string());

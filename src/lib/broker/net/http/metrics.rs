@@ -23,6 +23,8 @@ pub fn page(node: &Arc<Node>) -> String {
     cluster(node, &mut page);
     partitions(node, &mut page);
     replica_health(node, &mut page);
+    holdbacks(node, &mut page);
+    clock(node, &mut page);
     groups(node, &mut page);
     node.meter.iter().for_each(|metrics| requests(metrics, &mut page));
     process(&mut page);
@@ -155,6 +157,26 @@ fn replica_health(node: &Node, page: &mut Page) {
     ] {
         page.add(name, "counter", help, vec![(String::new(), counter.load(Ordering::Relaxed) as f64)]);
     }
+}
+
+fn holdbacks(node: &Node, page: &mut Page) {
+    let mut samples = Samples::new();
+    for (tp, holdback) in node.partitions.holdbacks() {
+        samples.push((format!("{},replica=\"{}\"", partition_labels(&tp), holdback.replica), 1.0));
+    }
+    let help = "1 for each replica that keeps this leader from removing expired tombstones or transaction markers.";
+    page.add("klog_log_tombstone_removal_blocked", "gauge", help, samples);
+}
+
+fn clock(node: &Node, page: &mut Page) {
+    if node.config.cluster.is_none() {
+        return;
+    }
+    let clock = &node.peers.clocks;
+    let help = "How far this node's clock is ahead of the cluster time that it uses. 0 if it uses its own clock.";
+    page.gauge("klog_clock_skew_seconds", help, (clock.skew_ms() / 1000) as f64);
+    let help = "1 if nothing expires on this node because no majority of the nodes agrees on the time, otherwise 0.";
+    page.gauge("klog_clock_expiry_paused", help, f64::from(u8::from(!clock.is_trusted())));
 }
 
 /// Adds committed offsets and lag. Lag is reported only for partitions with an in-sync replica on this node, because no other replica knows

@@ -2,7 +2,7 @@
 
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::log::{FlushJob, Housekeeping, Log, LogError, Removal};
-use crate::partition::{AppendJobs, CompactionTrigger};
+use crate::partition::{AppendJobs, CompactionTrigger, Holdback};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 
 use super::Partition;
@@ -64,6 +64,11 @@ impl Partition {
     /// Returns the offset below which compaction may remove expired tombstones and markers.
     pub(crate) fn removal_limit(&self) -> Offset {
         self.lock().removal_limit()
+    }
+
+    /// On a leader, returns the followers that hold back the removal of expired tombstones and markers.
+    pub(crate) fn holdbacks(&self) -> Vec<Holdback> {
+        self.lock().holdbacks()
     }
 
     /// See [`Log::forget_producers_before`].

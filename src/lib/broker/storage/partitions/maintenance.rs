@@ -5,7 +5,8 @@ use std::sync::Arc;
 use crate::broker::storage::partition::PartitionSet;
 use crate::broker::telemetry::notices::FileOperation;
 use crate::log::LogError;
-use crate::types::{Clock, Offset};
+use crate::partition::Holdback;
+use crate::types::{Clock, Offset, TopicPartition};
 
 use super::{Partition, Partitions};
 
@@ -44,6 +45,15 @@ impl Partitions {
             result
         });
         (has_more, done)
+    }
+
+    /// Returns the followers that hold back the removal of expired tombstones and markers in the partitions that this node leads.
+    pub(crate) fn holdbacks(&self) -> Vec<(TopicPartition, Holdback)> {
+        let mut all = Vec::new();
+        for partition in self.activity().members(PartitionSet::Compacted) {
+            all.extend(partition.holdbacks().into_iter().map(|holdback| (partition.tp().clone(), holdback)));
+        }
+        all
     }
 
     /// Runs `work` on every partition of a set, even if some fail, and returns the first error.

@@ -1,6 +1,7 @@
 //! Authorizes a request on the node that received it, before it is forwarded. The controller may have no authorizer, or a laxer one.
 //!
-//! The denied part of a request goes to the local handler, which checks it again, logs the denial and builds the usual error.
+//! The denied part of a request goes to the local handler, which checks it again, logs the denial and builds the usual error. So does a
+//! config value that only this node can find invalid.
 
 use bytes::Bytes;
 
@@ -8,13 +9,14 @@ use crate::access::AclOperation::{Alter, AlterConfigs, Create, Delete, Describe,
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::context::Context;
-use crate::broker::api::handlers::{config_resource, k19_create_topics};
+use crate::broker::api::handlers::k44_incremental_alter_configs::{APPEND, SET};
+use crate::broker::api::handlers::{check_cordon, config_resource, k19_create_topics};
 use crate::broker::api::reply::{Close, Responder};
 use crate::wire::api::k19_create_topics::CreateTopicsRequest;
 use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic};
-use crate::wire::api::k33_alter_configs::AlterConfigsRequest;
+use crate::wire::api::k33_alter_configs::{self, AlterConfigsRequest};
 use crate::wire::api::k37_create_partitions::CreatePartitionsRequest;
-use crate::wire::api::k44_incremental_alter_configs::IncrementalAlterConfigsRequest;
+use crate::wire::api::k44_incremental_alter_configs::{self, IncrementalAlterConfigsRequest};
 use crate::wire::api::{Api, ApiRequest};
 use crate::wire::codec::Reader;
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
@@ -38,7 +40,18 @@ pub fn split_by_permission(cx: &Context, responder: Responder, frame: &Bytes) ->
         Some(name) => may_delete_named(name),
         None => cx.node.image().topic_by_id(topic.topic_id).is_some_and(|topic| may_delete(topic.name.as_str())),
     };
+    let may_replace = |r: &k33_alter_configs::RequestResource| {
+        let values = r.configs.iter().map(|config| (&config.name, &config.value));
+        may_configure(r.resource_type, &r.resource_name) && check_cordon(cx, r.resource_type, &r.resource_name, values).is_ok()
+    };
+    let may_alter = |r: &k44_incremental_alter_configs::RequestResource| {
+        let added = r.configs.iter().filter(|config| matches!(config.config_operation, SET | APPEND));
+        let values = added.map(|config| (&config.name, &config.value));
+        may_configure(r.resource_type, &r.resource_name) && check_cordon(cx, r.resource_type, &r.resource_name, values).is_ok()
+    };
     match responder.api {
+        Api::AlterConfigs => split(frame, |r: &mut AlterConfigsRequest| &mut r.resources, may_replace),
+        Api::IncrementalAlterConfigs => split(frame, |r: &mut IncrementalAlterConfigsRequest| &mut r.resources, may_alter),
         _ if cx.inside || cx.node.authorizer.is_none() => all(true),
         Api::CreateTopics if on_cluster(Create) => all(true),
         Api::CreateTopics => {
@@ -49,12 +62,6 @@ pub fn split_by_permission(cx: &Context, responder: Responder, frame: &Bytes) ->
         Api::DeleteTopics => split(frame, |r: &mut DeleteTopicsRequest| &mut r.topics, may_delete_topic),
         Api::CreatePartitions => {
             split(frame, |r: &mut CreatePartitionsRequest| &mut r.topics, |topic| cx.has_right(Alter, AclResource::Topic(&topic.name)))
-        }
-        Api::AlterConfigs => {
-            split(frame, |r: &mut AlterConfigsRequest| &mut r.resources, |r| may_configure(r.resource_type, &r.resource_name))
-        }
-        Api::IncrementalAlterConfigs => {
-            split(frame, |r: &mut IncrementalAlterConfigsRequest| &mut r.resources, |r| may_configure(r.resource_type, &r.resource_name))
         }
         Api::AlterClientQuotas => all(on_cluster(AlterConfigs)),
         Api::ListPartitionReassignments | Api::DescribeQuorum => all(on_cluster(Describe)),
