@@ -1,5 +1,6 @@
 //! Clusters of `klog serve` processes whose voters are restored, added, removed and replaced, and whose brokers run out of memory.
 
+mod elections;
 mod founder;
 mod stale_entry;
 

@@ -15,6 +15,7 @@ use crate::types::{BrokerEpoch, BrokerId};
 
 use super::change::{Elector, PartitionChange};
 use super::command::{BrokerRef, LogCondition, Registration};
+use super::contacts::Contacts;
 use super::decide::DecisionContext;
 use super::error::ControllerError;
 use super::image::{Broker, ClusterImage, Partition};
@@ -117,6 +118,7 @@ fn change_for_empty_log(partition: &Partition, id: BrokerId) -> Option<Partition
 pub(super) fn unfence(
     image: &ClusterImage,
     broker_ref: BrokerRef,
+    contacts: &Contacts,
     cx: &DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) -> Result<(), ControllerError> {
@@ -124,9 +126,13 @@ pub(super) fn unfence(
     if broker.is_active() || broker.in_controlled_shutdown {
         return Ok(());
     }
-    records.push(Record::Broker(Broker { fenced: false, served_epoch: Some(broker.epoch), ..broker.clone() }));
+    let unfenced = Broker { fenced: false, served_epoch: Some(broker.epoch), ..broker.clone() };
+    let liveness = contacts.liveness_after(image, &unfenced);
+    records.push(Record::Broker(unfenced));
     let elector = Elector::new(image, cx).with_active(broker_ref.broker);
-    elector.change_partitions(image, records, |partition| partition.leader.is_none().then(|| PartitionChange::new(partition)));
+    elector.change_partitions(image, records, |partition| {
+        elector.needs_leader(partition).then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
+    });
     if broker.served_epoch.is_none() {
         internal_topics::raise_replication(image, cx, records);
     }
@@ -137,6 +143,7 @@ pub(super) fn unfence(
 pub(super) fn fence(
     image: &ClusterImage,
     broker_ref: BrokerRef,
+    contacts: &Contacts,
     cx: &DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) -> Result<(), ControllerError> {
@@ -144,10 +151,12 @@ pub(super) fn fence(
     if broker.fenced {
         return Ok(());
     }
-    records.push(Record::Broker(Broker { fenced: true, ..broker.clone() }));
+    let fenced = Broker { fenced: true, ..broker.clone() };
+    let liveness = contacts.liveness_after(image, &fenced);
+    records.push(Record::Broker(fenced));
     let elector = Elector::new(image, cx).with_fenced(broker_ref.broker);
     elector.change_partitions(image, records, |partition| {
-        partition.isr.contains(&broker_ref.broker).then(|| PartitionChange::new(partition).remove_from_isr(broker_ref.broker))
+        partition.isr.contains(&broker_ref.broker).then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
     });
     Ok(())
 }
@@ -156,6 +165,7 @@ pub(super) fn fence(
 pub(super) fn begin_shutdown(
     image: &ClusterImage,
     broker_ref: BrokerRef,
+    contacts: &Contacts,
     cx: &DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) -> Result<(), ControllerError> {
@@ -163,11 +173,13 @@ pub(super) fn begin_shutdown(
     if broker.in_controlled_shutdown {
         return Ok(());
     }
-    records.push(Record::Broker(Broker { in_controlled_shutdown: true, ..broker.clone() }));
+    let stopping = Broker { in_controlled_shutdown: true, ..broker.clone() };
+    let liveness = contacts.liveness_after(image, &stopping);
+    records.push(Record::Broker(stopping));
     let elector = Elector::new(image, cx).with_shutting_down(broker_ref.broker);
     // The broker keeps leading the partitions of which it is the last ISR member.
     elector.change_partitions(image, records, |partition| {
-        partition.isr.contains(&broker_ref.broker).then(|| PartitionChange::new(partition).remove_from_isr(broker_ref.broker))
+        partition.isr.contains(&broker_ref.broker).then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
     });
     Ok(())
 }
@@ -186,7 +198,7 @@ pub(super) fn end_shutdown(
     records.push(Record::Broker(Broker { in_controlled_shutdown: false, ..broker.clone() }));
     if !broker.fenced {
         let elector = Elector::new(image, cx).with_active(broker_ref.broker);
-        elector.change_partitions(image, records, |partition| partition.leader.is_none().then(|| PartitionChange::new(partition)));
+        elector.change_partitions(image, records, |partition| elector.needs_leader(partition).then(|| PartitionChange::new(partition)));
     }
     Ok(())
 }

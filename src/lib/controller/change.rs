@@ -10,7 +10,7 @@
 //! | The current leader, while it shuts down | In the ISR and not fenced | |
 //! | The first replica that qualifies | In the ELR and active | It becomes the only ISR member |
 //! | The last known leader, or its successor | Active, and ISR and ELR are empty | It is marked as recovering |
-//! | The active replica that has probably lost least | Unclean election is allowed | It is marked as recovering; records may be lost |
+//! | The active replica with the best log | The change is an unclean election (`unclean.rs`) | It is marked as recovering; records may be lost |
 //! | None | | The partition is offline |
 //!
 //! A *successor* replaces a last known leader whose log is empty. Electing that leader would make all followers truncate their logs.
@@ -18,12 +18,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{self, Key, Layers, Scope, Settings, Value};
-use crate::types::{BrokerId, CollectMap as _, PartitionIndex};
+use crate::types::{BrokerId, CollectMap as _, OrderBy as _, PartitionIndex};
 
 use super::command::Resource;
+use super::contacts::Liveness;
 use super::decide::DecisionContext;
 use super::image::{Broker, ClusterImage, Partition, Topic};
 use super::record::Record;
+use super::unclean::{LogReports, choose_leader};
 
 static NONE: Settings = Settings::new();
 
@@ -93,14 +95,23 @@ impl<'a> Elector<'a> {
         self.active.contains(&id)
     }
 
+    /// Whether a partition is offline, or is led by a broker that is shutting down.
+    pub(super) fn needs_leader(&self, partition: &Partition) -> bool {
+        partition.leader.is_none_or(|id| self.alive.contains(&id) && !self.active.contains(&id))
+    }
+
     pub(super) fn config_of(&self, topic: &Topic) -> ElectionConfig {
-        let min = match self.layers.own(self.min_in_sync, &topic.settings) {
-            Some(Value::Number(n)) => usize::try_from(n).unwrap_or(1),
-            other => unreachable!("min.insync.replicas is a number, not {other:?}"),
-        };
+        let min = self.configured_min_isr(&topic.settings);
         let uses_static_min_isr = [&topic.settings, self.layers.cluster].iter().all(|set| !set.contains_key(self.min_in_sync.name));
         let unclean = self.layers.own(self.unclean, &topic.settings) == Some(Value::Boolean(true));
         ElectionConfig { min_in_sync: min, uses_static_min_isr, unclean }
+    }
+
+    fn configured_min_isr(&self, topic_settings: &Settings) -> usize {
+        match self.layers.own(self.min_in_sync, topic_settings) {
+            Some(Value::Number(n)) => usize::try_from(n).unwrap_or(1),
+            other => unreachable!("min.insync.replicas is a number, not {other:?}"),
+        }
     }
 
     /// Returns the smallest ISR with which any of `replicas`, as leader, would commit records. From that size on, ELR members fall behind.
@@ -145,8 +156,8 @@ pub(super) struct PartitionChange<'a> {
     target: Partition,
     /// Elect the first replica if it is in the ISR.
     preferred: bool,
-    /// Allow an unclean election regardless of the topic's config.
-    unclean: bool,
+    /// The candidates' reports, if this is an unclean election.
+    unclean: Option<&'a LogReports>,
     /// A broker that must not be in the ELR, because it may have lost records or was unregistered.
     lost: Option<BrokerId>,
 }
@@ -154,7 +165,7 @@ pub(super) struct PartitionChange<'a> {
 impl<'a> PartitionChange<'a> {
     /// Starts a change from the partition's current state.
     pub(super) fn new(current: &'a Partition) -> PartitionChange<'a> {
-        PartitionChange { current, target: current.clone(), preferred: false, unclean: false, lost: None }
+        PartitionChange { current, target: current.clone(), preferred: false, unclean: None, lost: None }
     }
 
     /// Applies the ISR that the leader proposed. This ends the leader's recovery.
@@ -172,6 +183,16 @@ impl<'a> PartitionChange<'a> {
         if self.target.isr.len() > 1 {
             self.target.isr.retain(|member| *member != id);
         }
+        self
+    }
+
+    /// Removes the brokers that are not active from the ISR, except those that are as likely to lead soon as any other member.
+    ///
+    /// The remaining members become the only ones that can be elected. After an outage, a member that has not been heard from may never
+    /// return. Keeping a member is safe, because nothing is committed without it.
+    pub(super) fn shrink_isr(mut self, elector: &Elector<'_>, liveness: &BTreeMap<BrokerId, Liveness>) -> PartitionChange<'a> {
+        let best = self.target.isr.iter().filter_map(|id| liveness.get(id)).max();
+        self.target.isr.retain(|id| elector.is_active(*id) || liveness.get(id) == best);
         self
     }
 
@@ -250,9 +271,9 @@ impl<'a> PartitionChange<'a> {
         PartitionChange { preferred: true, ..self }
     }
 
-    /// Allows an unclean election regardless of the topic's config.
-    pub(super) fn allow_unclean(self) -> PartitionChange<'a> {
-        PartitionChange { unclean: true, ..self }
+    /// Allows an unclean election, in which the candidates are compared by `reports`.
+    pub(super) fn allow_unclean(self, reports: &'a LogReports) -> PartitionChange<'a> {
+        PartitionChange { unclean: Some(reports), ..self }
     }
 
     /// Replaces the replica list, and removes former replicas from the ISR.
@@ -274,7 +295,9 @@ impl<'a> PartitionChange<'a> {
     pub(super) fn build(mut self, elector: &Elector<'_>, config: ElectionConfig) -> Option<Partition> {
         self.complete_reassignment();
         self.update_elr(elector.effective_min_isr(config, &self.target.replicas));
-        self.elect_leader(elector, config);
+        self.elect_leader(elector);
+        // A leader from outside the ISR may be the only replica that the reassignment waits for. No ISR change would follow.
+        self.complete_reassignment();
         let PartitionChange { current, mut target, .. } = self;
         target.emptied.retain(|id| !target.isr.contains(id) && target.replicas.contains(id));
         target.bare.retain(|id| target.leader.is_none() && target.emptied.contains(id));
@@ -311,6 +334,8 @@ impl<'a> PartitionChange<'a> {
         if staying.clone().all(|id| target.isr.contains(id)) {
             target.replicas = staying.copied().collect();
             target.isr.retain(|id| !target.removing.contains(id));
+            target.elr.clear();
+            target.last_known_elr.clear();
             target.adding.clear();
             target.removing.clear();
         }
@@ -341,20 +366,22 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Returns the active replica that probably has the most records. A replica that a reassignment has just added ranks last.
-    fn best_unclean_candidate(&self, elector: &Elector<'_>) -> Option<BrokerId> {
-        let active = self.by_last_in_sync().filter(|id| elector.active.contains(id));
+    /// Returns the active replicas, starting with the one that the metadata suggests has the most records. A replica that a reassignment
+    /// has just added ranks last. May repeat a replica.
+    fn unclean_candidates(&self, elector: &Elector<'_>) -> Vec<BrokerId> {
+        let mut active: Vec<BrokerId> = self.by_last_in_sync().filter(|id| elector.active.contains(id)).collect();
         let Partition { adding, left, emptied, bare, .. } = &self.target;
         let is_new = |id| adding.contains(&id) && !left.contains(&id) && !self.current.isr.contains(&id);
         // Old replicas rank above new ones only if the last ISR member is among them. Any other replica that has lost records may have lost
         // all of them, because empty logs are tracked only while there is no leader.
         let last = self.current.isr.iter().chain(left).next();
         let is_last_available = last.is_some_and(|last| elector.active.contains(last) && !bare.contains(last));
-        active.min_by_key(|id| (is_last_available && is_new(*id), emptied.iter().position(|other| other == id)))
+        active.order_by_key(|id| (is_last_available && is_new(*id), emptied.iter().position(|other| other == id)));
+        active
     }
 
-    fn elect_leader(&mut self, elector: &Elector<'_>, config: ElectionConfig) {
-        let unclean_candidate = (self.unclean || config.unclean).then(|| self.best_unclean_candidate(elector)).flatten();
+    fn elect_leader(&mut self, elector: &Elector<'_>) {
+        let unclean_candidate = self.unclean.and_then(|reports| choose_leader(&self.target, &self.unclean_candidates(elector), reports));
         let target = &mut self.target;
         let is_in_sync = |id: &BrokerId| target.isr.contains(id) && elector.active.contains(id);
         let first = |predicate: &dyn Fn(&BrokerId) -> bool| target.replicas.iter().copied().find(|id| predicate(id));

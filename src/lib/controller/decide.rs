@@ -1,11 +1,12 @@
 //! Turns a command and the current image into metadata records and a reply, without changing the image.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{BrokerConfig, Settings};
 use crate::types::{ProducerId, TopicId, Uuid, limits};
 
 use super::command::{Command, TopicKey};
+use super::contacts::Contacts;
 use super::error::ControllerError;
 use super::image::ClusterImage;
 use super::record::Record;
@@ -52,6 +53,11 @@ pub fn first_records(id: Uuid, random: Uuid) -> [Record; 2] {
 
 /// Validates a command against `image`, and returns the records that carry it out together with the reply.
 pub fn decide(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<'_>) -> Decision {
+    decide_with_contacts(image, command, cx, &Contacts::assumed(image))
+}
+
+/// Like [`decide`], for a controller that knows which brokers it can reach.
+pub(crate) fn decide_with_contacts(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<'_>, contacts: &Contacts) -> Decision {
     let mut records = Vec::new();
     let reply = match command {
         Command::RegisterBroker(registration) => {
@@ -59,12 +65,20 @@ pub fn decide(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<
             elect::after_config_change(image, cx, &mut records);
             Reply::Registered(registered)
         }
-        Command::UnfenceBroker(broker_ref) => Reply::Broker(brokers::unfence(image, *broker_ref, cx, &mut records)),
-        Command::FenceBroker(broker_ref) => Reply::Broker(brokers::fence(image, *broker_ref, cx, &mut records)),
-        Command::BeginShutdown(broker_ref) => Reply::Broker(brokers::begin_shutdown(image, *broker_ref, cx, &mut records)),
+        Command::UnfenceBroker(broker_ref) => {
+            let unfenced = brokers::unfence(image, *broker_ref, contacts, cx, &mut records);
+            elect::after_config_change(image, cx, &mut records);
+            Reply::Broker(unfenced)
+        }
+        Command::FenceBroker(broker_ref) => Reply::Broker(brokers::fence(image, *broker_ref, contacts, cx, &mut records)),
+        Command::BeginShutdown(broker_ref) => Reply::Broker(brokers::begin_shutdown(image, *broker_ref, contacts, cx, &mut records)),
         Command::EndShutdown(broker_ref) => Reply::Broker(brokers::end_shutdown(image, *broker_ref, cx, &mut records)),
         Command::UnregisterBroker { broker } => Reply::Broker(brokers::unregister(image, *broker, cx, &mut records)),
-        Command::AlterPartitions { from, changes } => Reply::IsrAnswered(isr::alter(image, *from, changes, cx, &mut records)),
+        Command::AlterPartitions { from, changes } => {
+            let altered = isr::alter(image, *from, changes, cx, &mut records);
+            elect::after_config_change(image, cx, &mut records);
+            Reply::IsrAnswered(altered)
+        }
         Command::Reassign { partitions, replication_may_change } => {
             Reply::Reassigned(reassign::partitions(image, partitions, *replication_may_change, cx, &mut records))
         }
@@ -81,7 +95,7 @@ pub fn decide(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<
             Reply::Altered(altered)
         }
         Command::ElectLeaders { election, partitions } => {
-            Reply::Elected(elect::leaders(image, *election, partitions.as_deref(), cx, &mut records))
+            Reply::Elected(elect::leaders(image, *election, partitions.as_deref(), &BTreeMap::new(), cx, &mut records))
         }
         Command::AllocateProducerIds => {
             let first = image.producer_id_next();

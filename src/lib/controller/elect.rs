@@ -1,10 +1,10 @@
-//! Decides requested leader elections, automatic leader balancing, and the elections that follow a config change.
+//! Decides requested leader elections, automatic leader balancing, and the changes that follow a new `min.insync.replicas`.
 //!
 //! The rules follow `electLeaders` and `maybeBalancePartitionLeaders` in Kafka's `ReplicationControlManager`.
 
 use std::collections::BTreeMap;
 
-use crate::types::{BrokerId, PartitionIndex, limits};
+use crate::types::{BrokerId, PartitionIndex, TopicId, limits};
 
 use super::change::{Elector, PartitionChange};
 use super::command::{Election, Resource};
@@ -13,23 +13,29 @@ use super::error::ControllerError;
 use super::image::{ClusterImage, Partition, Topic};
 use super::record::Record;
 use super::reply::Elected;
+use super::unclean::LogReports;
 
-/// Decides ElectLeaders.
+pub(super) type ReportsByPartition<'a> = BTreeMap<(TopicId, PartitionIndex), &'a LogReports>;
+
+/// Decides ElectLeaders. Only unclean elections use `reports`.
 pub(super) fn leaders(
     image: &ClusterImage,
     election: Election,
     partitions: Option<&[(String, i32)]>,
+    reports: &ReportsByPartition<'_>,
     cx: &DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) -> Vec<((String, i32), Result<Elected, ControllerError>)> {
     let elector = Elector::new(image, cx);
+    let no_reports = LogReports::new();
     let mut elect_one = |topic: &str, partition: i32| {
         let found = image.topic(topic).and_then(|topic| {
             let index = PartitionIndex::new(partition)?;
             Some((topic, index, topic.partition(index)?))
         });
         let (topic, index, current) = found.ok_or_else(|| ControllerError::UnknownPartition { topic: topic.to_owned(), partition })?;
-        let partition = elect(&elector, topic, current, election)?;
+        let reports = reports.get(&(topic.id, index)).copied().unwrap_or(&no_reports);
+        let partition = elect(&elector, topic, current, election, reports)?;
         records.push(Record::Partition { topic: topic.id, index, partition });
         Ok(Elected)
     };
@@ -46,14 +52,20 @@ pub(super) fn leaders(
     }
 }
 
-fn elect(elector: &Elector<'_>, topic: &Topic, current: &Partition, election: Election) -> Result<Partition, ControllerError> {
+fn elect(
+    elector: &Elector<'_>,
+    topic: &Topic,
+    current: &Partition,
+    election: Election,
+    reports: &LogReports,
+) -> Result<Partition, ControllerError> {
     let (next, error) = match election {
         Election::Preferred if current.leader.is_some() && current.leader == current.replicas.first().copied() => {
             return Err(ControllerError::ElectionNotNeeded);
         }
         Election::Unclean if current.leader.is_some() => return Err(ControllerError::ElectionNotNeeded),
         Election::Preferred => (PartitionChange::new(current).elect_preferred(), ControllerError::PreferredNotAvailable),
-        Election::Unclean => (PartitionChange::new(current).allow_unclean(), ControllerError::NobodyCanLead),
+        Election::Unclean => (PartitionChange::new(current).allow_unclean(reports), ControllerError::NobodyCanLead),
     };
     next.build(elector, elector.config_of(topic)).ok_or(error)
 }
@@ -87,16 +99,13 @@ pub(super) fn balance(image: &ClusterImage, cx: &DecisionContext<'_>, records: &
     })
 }
 
-/// Re-evaluates partitions if `records` change `unclean.leader.election.enable` or `min.insync.replicas`, including the static value that a
-/// broker registers with.
+/// Re-evaluates partitions if `records` change `min.insync.replicas`, including the static value that a broker registers with.
 ///
-/// An offline partition may now be able to elect a leader. A lower minimum can also clear the eligible leader replicas (ELR): once the ISR
-/// is large enough to commit records, they no longer have all committed records.
+/// A lower minimum can clear the eligible leader replicas (ELR): once the ISR is large enough to commit records, they no longer have all
+/// committed records.
 pub(super) fn after_config_change(image: &ClusterImage, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {
     let affects_elections = |record: &Record| match record {
-        Record::TopicSetting { name, .. } | Record::Setting { resource: Resource::Cluster, name, .. } => {
-            name == "min.insync.replicas" || name == "unclean.leader.election.enable"
-        }
+        Record::TopicSetting { name, .. } | Record::Setting { resource: Resource::Cluster, name, .. } => name == "min.insync.replicas",
         Record::Broker(broker) => image.broker(broker.id).and_then(|before| before.min_in_sync) != broker.min_in_sync,
         _ => false,
     };

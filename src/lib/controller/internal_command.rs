@@ -4,8 +4,11 @@
 use crate::types::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, limits};
 
 use super::annotations::Annotation;
+use super::decide::{Decision, DecisionContext};
 use super::image::{ClusterImage, Partition};
 use super::record::Record;
+use super::reply::Reply;
+use super::unclean::UncleanElection;
 
 /// Far more producer ids than a cluster issues between a restore and its recovery.
 const SKIPPED_PRODUCER_IDS: i64 = 100_000 * limits::PRODUCER_IDS_PER_BLOCK;
@@ -18,12 +21,13 @@ pub(crate) enum InternalCommand {
     RecoverLogs(Vec<(TopicId, PartitionIndex, LeaderEpoch)>),
     /// Commits an entry without records. A node that receives it is alive and has caught up.
     Barrier,
+    ElectUncleanly(UncleanElection),
 }
 
 impl InternalCommand {
-    /// Returns the records to commit.
-    pub(crate) fn decide(&self, image: &ClusterImage) -> Vec<Record> {
-        match self {
+    /// Returns the records to commit, and the reply.
+    pub(crate) fn decide(&self, image: &ClusterImage, cx: &DecisionContext<'_>) -> Decision {
+        let records = match self {
             InternalCommand::Annotate(annotation) => vec![annotation.to_record()],
             InternalCommand::RecoverLogs(logs) => {
                 let raise = |&(topic, index, used): &(TopicId, PartitionIndex, LeaderEpoch)| {
@@ -35,6 +39,8 @@ impl InternalCommand {
                 logs.iter().filter_map(raise).chain(next.map(|next| Record::ProducerIds { next })).collect()
             }
             InternalCommand::Barrier => Vec::new(),
-        }
+            InternalCommand::ElectUncleanly(election) => return election.decide(image, cx),
+        };
+        Decision { records, reply: Reply::Broker(Ok(())) }
     }
 }

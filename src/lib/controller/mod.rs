@@ -16,6 +16,7 @@ mod change;
 mod command;
 mod compat;
 mod configs;
+mod contacts;
 mod create;
 mod decide;
 mod elect;
@@ -34,6 +35,7 @@ mod size;
 pub(crate) mod stale_entry;
 #[cfg(test)]
 mod tests;
+mod unclean;
 
 pub use access::{Access, CredentialChange, CredentialError, QuotaChange, SaltedPassword};
 pub(crate) use annotations::{Annotation, QuorumRole};
@@ -42,6 +44,8 @@ pub use command::{
     Reassignment, Registration, Replication, RequestAttempt, Resource, TopicKey,
 };
 pub use compat::*;
+pub(crate) use contacts::{Contact, Contacts, Liveness};
+pub(crate) use decide::decide_with_contacts;
 pub use decide::{Decision, DecisionContext, decide, first_records};
 pub use error::{ControllerError, Ineligibility};
 pub use image::{Broker, ClusterImage, Partition, Topic};
@@ -50,3 +54,4 @@ pub use leases::{Leases, SilentBroker};
 pub use record::{Record, RecordError};
 pub use reply::{Altered, Created, Elected, IsrChangeResult, PartitionsAdded, Reassigned, Removed, Reply};
 pub use size::{TooLarge, check_size};
+pub(crate) use unclean::{LogReport, LogReports, OfflinePartition, Survey, Trigger, UncleanElection};

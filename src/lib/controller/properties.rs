@@ -26,7 +26,7 @@ struct Step {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    (0..30u8, 0..5u8, 0..6u8, any::<u8>(), prop::bool::weighted(0.2)).prop_map(|(kind, node, partition, choice, is_faulty)| Step {
+    (0..31u8, 0..5u8, 0..6u8, any::<u8>(), prop::bool::weighted(0.2)).prop_map(|(kind, node, partition, choice, is_faulty)| Step {
         kind,
         node,
         partition,
@@ -42,6 +42,8 @@ struct Run {
     next_index: u64,
     config: BrokerConfig,
     fixed: Settings,
+    /// One bit for each broker to which the controller has no connection.
+    unreachable: u8,
     /// The replicas of each partition that hold all committed records.
     complete_replicas: BTreeMap<Key, BTreeSet<BrokerId>>,
 }
@@ -54,7 +56,8 @@ impl Run {
     fn new() -> Run {
         let none = Settings::new();
         let config = BrokerConfig::read(&crate::config::Layers { node: &none, cluster: &none, fixed: &none });
-        let mut run = Run { image: ClusterImage::default(), next_index: 1, config, fixed: none, complete_replicas: BTreeMap::new() };
+        let mut run =
+            Run { image: ClusterImage::default(), next_index: 1, config, fixed: none, unreachable: 0, complete_replicas: BTreeMap::new() };
         for node in 0..5 {
             run.register(id(node), 0, false);
             run.decide(&Command::UnfenceBroker(run.broker_ref(id(node), false)));
@@ -131,6 +134,7 @@ impl Run {
                 let changes = vec![ConfigChange { resource: Resource::Topic(topic), change }];
                 self.decide(&Command::AlterConfigs { changes, validate_only: false });
             }
+            30 => _ = self.decide(&Command::ElectLeaders { election: Election::Unclean, partitions: None }),
             _ => {
                 let (topic, count) = (TOPICS[usize::from(step.partition) % TOPICS.len()], 2 + i32::from(step.choice % 2));
                 let topics = vec![NewPartitions { topic: topic.to_owned(), count, assignments: None }];
@@ -185,7 +189,9 @@ impl Run {
         };
         let (config, fixed, next_index) = (&self.config, &self.fixed, self.next_index);
         let mut cx = DecisionContext { config, fixed, next_index, new_id: &mut new_id, coming_count: 0, folds_case: false };
-        let Decision { records, reply } = decide(&self.image, command, &mut cx);
+        let mut contacts = Contacts::assumed(&self.image);
+        contacts.0.retain(|id, _| self.unreachable & (1 << id.get()) == 0);
+        let Decision { records, reply } = decide_with_contacts(&self.image, command, &mut cx, &contacts);
         self.next_index += 1;
         let before = self.image.clone();
         for record in &records {
@@ -240,6 +246,10 @@ impl Run {
                 let min = min_of(topic).min(current.replicas.len());
                 let what = format!("{}-{index} {current:?} after {after:?}", topic.name);
                 check_partition(&self.image, current, min, &what);
+                if self.unreachable == 0 && current.leader.is_some() {
+                    let unfenced = |id: &BrokerId| self.image.broker(*id).is_some_and(|broker| !broker.fenced);
+                    assert!(current.isr.iter().all(unfenced), "the ISR of an online partition has no fenced member: {what}");
+                }
                 let complete_replicas = self.complete_replicas.get_mut(&key).expect("noted when it was made");
                 check_committed_records(complete_replicas, current, min, &what);
             }
@@ -258,12 +268,13 @@ fn check_partition(image: &ClusterImage, current: &Partition, min: usize, what: 
     assert!(isr.is_subset(&replicas) && elr.is_subset(&replicas) && isr.is_disjoint(&elr), "{what}");
     assert!(set(&current.adding).is_subset(&replicas) && set(&current.removing).is_subset(&replicas), "{what}");
     assert!(current.elr.is_empty() || current.isr.len() < min, "an ELR only while nothing is committed: {what}");
+    let is_reassigning = !current.adding.is_empty() || !current.removing.is_empty();
+    assert!(!is_reassigning || !(&replicas - &set(&current.removing)).is_subset(&isr), "a reassignment waits for nothing: {what}");
     let is_active = |id: &BrokerId| image.broker(*id).is_some_and(Broker::is_active);
     match current.leader {
         Some(leader) => {
             assert!(isr.contains(&leader), "{what}");
-            let unfenced = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.fenced);
-            assert!(isr.iter().all(unfenced), "the ISR of an online partition has no fenced member: {what}");
+            assert!(image.broker(leader).is_some_and(|broker| !broker.fenced), "the leader is not fenced: {what}");
             assert!(is_active(&leader) || !isr.iter().any(is_active), "a stopping broker leads only if no other can: {what}");
         }
         None => assert!(!isr.iter().chain(&elr).any(is_active), "somebody could lead: {what}"),
@@ -288,6 +299,15 @@ proptest! {
     #[test]
     fn random_commands_preserve_the_invariants(steps in prop::collection::vec(step(), 1..80)) {
         let mut run = Run::new();
+        for step in &steps {
+            run.step(step);
+            run.check(step);
+        }
+    }
+
+    #[test]
+    fn unreachable_brokers_preserve_the_invariants(unreachable in 1..32u8, steps in prop::collection::vec(step(), 1..80)) {
+        let mut run = Run { unreachable: unreachable << 1, ..Run::new() };
         for step in &steps {
             run.step(step);
             run.check(step);

@@ -37,16 +37,13 @@ pub(super) fn partitions(
             return Err(ControllerError::Twice { what: format!("Partition {}-{index}", topic.name) });
         }
         let config = elector.config_of(topic);
-        let mut next = match &row.replicas {
+        let next = match &row.replicas {
             Some(replicas) => start(current, check_replicas(replicas, None, &placement)?, replication_may_change)?,
             None => cancel(current)?,
         };
-        if next.drops_all_eligible() {
-            // The removed replicas would delete what may be the only copy of the data, so the topic must allow unclean elections.
-            if !config.is_unclean() {
-                return Err(ControllerError::ReassignmentUnclean { topic: row.topic.clone(), partition: row.partition });
-            }
-            next = next.allow_unclean();
+        // The removed replicas would delete what may be the only copy of the data, so the topic must allow unclean elections.
+        if next.drops_all_eligible() && !config.is_unclean() {
+            return Err(ControllerError::ReassignmentUnclean { topic: row.topic.clone(), partition: row.partition });
         }
         if let Some(partition) = next.build(&elector, config) {
             let added = partition.replicas.iter().copied().filter(|id| !current.replicas.contains(id));

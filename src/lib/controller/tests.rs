@@ -2,6 +2,8 @@
 //!
 //! `UPDATE_EXPECT=1` rewrites the expectations with the actual output.
 
+mod elections;
+
 use std::fmt::Write as _;
 
 use bytes::Bytes;
@@ -19,7 +21,7 @@ fn scripts() {
 
 #[test]
 fn repeated_acl_filters_are_limited() {
-    let mut harness = Harness { image: ClusterImage::default(), id_count: 0, next_index: 1, coming_count: 0 };
+    let mut harness = Harness { next_index: 1, ..Harness::default() };
     harness.step("acls allow alice * read topic orders");
     let filters = vec![acl_filter(&["topic"]); 2 * crate::types::limits::ACLS_REPEATED_MAX];
     let mut records = Vec::new();
@@ -28,15 +30,19 @@ fn repeated_acl_filters_are_limited() {
 }
 
 /// The state of the cluster during one script.
+#[derive(Default)]
 struct Harness {
     image: ClusterImage,
     id_count: u8,
     next_index: u64,
     coming_count: usize,
+    /// `None` until a script says which brokers the controller reaches.
+    contacts: Option<Contacts>,
+    surveys: Vec<Survey>,
 }
 
 fn run(script: &str) -> String {
-    let mut harness = Harness { image: ClusterImage::default(), id_count: 0, next_index: 1, coming_count: 0 };
+    let mut harness = Harness { next_index: 1, ..Harness::default() };
     let mut out = String::new();
     for block in script.split_terminator("\n\n") {
         let (head, _) = block.split_once("\n----").unwrap_or((block, ""));
@@ -74,6 +80,9 @@ impl Harness {
         if words[0] == "list" {
             return self.reassignments();
         }
+        if let Some(output) = self.observe(&words) {
+            return output;
+        }
         let config = {
             let none = Settings::new();
             BrokerConfig::read(&crate::config::Layers { node: &none, cluster: &none, fixed: &settings })
@@ -83,8 +92,7 @@ impl Harness {
         let (mut replies, mut recorded) = (String::new(), String::new());
         for name in steps {
             words[0] = name;
-            let command = self.parse(&words, validate_only);
-            let decision = self.decide(&command, &config, &settings);
+            let decision = self.decide(&words, validate_only, &config, &settings);
             replies += &self.format_reply(&decision.reply);
             for record in &decision.records {
                 writeln!(recorded, "> {}", self.record(record)).expect("a string takes all");
@@ -98,11 +106,11 @@ impl Harness {
         replies + &recorded
     }
 
-    fn decide(&mut self, command: &Command, config: &BrokerConfig, fixed: &Settings) -> Decision {
-        let id_count = &mut self.id_count;
+    fn decide(&mut self, words: &[&str], validate_only: bool, config: &BrokerConfig, fixed: &Settings) -> Decision {
+        let mut id_count = self.id_count;
         let mut new_id = || {
-            *id_count += 1;
-            Uuid::from_bytes([*id_count; 16])
+            id_count += 1;
+            Uuid::from_bytes([id_count; 16])
         };
         let mut cx = DecisionContext {
             config,
@@ -112,7 +120,11 @@ impl Harness {
             coming_count: self.coming_count,
             folds_case: false,
         };
-        let decision = decide(&self.image, command, &mut cx);
+        let decision = match self.parse_internal(words) {
+            Some(command) => command.decide(&self.image, &cx),
+            None => decide_with_contacts(&self.image, &self.parse(words, validate_only), &mut cx, &self.contacts()),
+        };
+        self.id_count = id_count;
         self.next_index += u64::from(!decision.records.is_empty());
         decision
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use crate::access::Authorizer;
 use crate::broker::config::ServerConfig;
 use crate::broker::drivers::groups::{GroupCoordinators, GroupService};
-use crate::broker::drivers::quorum::{ControllerClient, QuorumHandle};
+use crate::broker::drivers::quorum::{ControllerClient, Elections, QuorumHandle};
 use crate::broker::drivers::share::ShareService;
 use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
 use crate::broker::runtime::lock::MutexExt as _;
@@ -91,6 +91,10 @@ pub struct RequestPools {
 }
 
 impl Node {
+    pub(crate) fn elections(&self) -> Elections {
+        Elections { controller: self.controller_client.clone(), partitions: self.partitions.clone() }
+    }
+
     /// This node's id.
     pub fn id(&self) -> BrokerId {
         self.config.node_id

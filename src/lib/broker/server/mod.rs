@@ -142,6 +142,7 @@ impl Server {
             server.spawn("the HTTP listener", http::serve(listener, node.clone()).boxed());
         }
         server.spawn("the controller", wiring::controller(&node).run(queue).boxed());
+        server.spawn("unclean elections", node.elections().run().boxed());
         server.connect_peers(internal);
         let joining = node.tasks.supervisor().clone().critical("joining the cluster", join(node.clone(), reachable).boxed());
         tokio::select! {

@@ -34,6 +34,9 @@ pub(crate) enum Incident {
     ReplicaLagging { id: BrokerId, first: TopicPartition, others_count: usize },
     #[error("unclean leader election for {first}{}: committed records may be lost", and_others(*others_count))]
     UncleanElection { first: TopicPartition, others_count: usize },
+    #[error("no leader for {first}{}: {} run 'klog cluster elect --unclean', which can lose records", and_others(*others_count),
+        no_leader_reason(awaited))]
+    NoLeader { first: TopicPartition, others_count: usize, awaited: Vec<BrokerId> },
     #[error("{tp}: truncated the log to offset {} (was {}) to match the leader", cut.start, cut.end)]
     Truncated { tp: TopicPartition, cut: Range<Offset> },
     #[error("{tp}: truncated the log to offset {} (was {}) to match the leader; offsets below {committed} were committed", cut.start, cut.end)]
@@ -66,6 +69,7 @@ impl Incident {
             Incident::Fenced { .. } => (Level::WARN, "broker_fenced"),
             Incident::ReplicaLagging { .. } => (Level::WARN, "replica_lagging"),
             Incident::UncleanElection { .. } => (Level::WARN, "unclean_election"),
+            Incident::NoLeader { .. } => (Level::WARN, "partition_offline"),
             Incident::Truncated { .. } => (Level::INFO, "log_truncated"),
             Incident::CommittedTruncated { .. } => (Level::WARN, "committed_records_truncated"),
             Incident::MemberRemoved { .. } => (Level::WARN, "member_removed"),
@@ -84,6 +88,15 @@ fn and_others(count: usize) -> String {
         0 => String::new(),
         1 => " and 1 other partition".to_owned(),
         _ => format!(" and {count} other partitions"),
+    }
+}
+
+fn no_leader_reason(awaited: &[BrokerId]) -> String {
+    let ids: Vec<String> = awaited.iter().map(BrokerId::to_string).collect();
+    match &ids[..] {
+        [] => "every replica may have lost committed records; to elect the most complete one,".to_owned(),
+        [id] => format!("broker {id} is offline and may have committed records that the live replicas lack; start it, or"),
+        _ => format!("brokers {} are offline and may have committed records that the live replicas lack; start one, or", ids.join(", ")),
     }
 }
 

@@ -86,6 +86,8 @@ pub mod k30007_load_faults;
 pub mod k30008_trace;
 #[doc(hidden)]
 pub mod k30009_maintain_logs;
+#[doc(hidden)]
+pub mod k30012_describe_logs;
 pub mod k30020_quorum_report;
 
 /// A request of an API in [`ApiKey`], with its response type.
@@ -276,6 +278,7 @@ macro_rules! apis {
     (@compare Trace $($not_in_kafka:ident)*) => {};
     (@compare MaintainLogs $($not_in_kafka:ident)*) => {};
     (@compare QuorumReport $($not_in_kafka:ident)*) => {};
+    (@compare DescribeLogs $($not_in_kafka:ident)*) => {};
     (@compare $name:ident $compared:ident $module:ident $request:ident $response:ident) => {
         $compared.message::<$module::$request, kafka_protocol::messages::$request>(Api::$name, "request");
         $compared.message::<$module::$response, kafka_protocol::messages::$response>(Api::$name, "response");
@@ -362,6 +365,7 @@ apis! {
         30008 Trace k30008_trace TraceRequest TraceResponse 0..=0;
         30009 MaintainLogs k30009_maintain_logs MaintainLogsRequest MaintainLogsResponse 0..=0;
         30020 QuorumReport k30020_quorum_report QuorumReportRequest QuorumReportResponse 0..=0;
+        30012 DescribeLogs k30012_describe_logs DescribeLogsRequest DescribeLogsResponse 0..=0;
     }
 }
 

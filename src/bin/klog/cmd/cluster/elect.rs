@@ -20,7 +20,7 @@ struct ElectArgs {
     topic: Vec<TopicSelection>,
     /// Allow a leader from outside the ISR (can lose data)
     ///
-    /// Applies if no in-sync replica is alive. Acknowledged records may be lost.
+    /// Applies if no in-sync replica is alive. A klog cluster elects the live replica with the most complete log. Acknowledged records may be lost.
     #[arg(long)]
     unclean: bool,
     /// Do not ask for confirmation

@@ -36,6 +36,7 @@ pub fn serves(api: Api) -> bool {
             | Api::LoadFaults
             | Api::Trace
             | Api::MaintainLogs
+            | Api::DescribeLogs
             | Api::QuorumReport
     )
 }
@@ -90,6 +91,11 @@ pub fn begin(
             Ok(Reply::Pending(Box::pin(async move {
                 Ok(encode(&cx, responder, &cx.node.controller_client.handle_report(peer, &request).await))
             })))
+        }
+        Api::DescribeLogs => {
+            let request = responder.decode(cx, body)?;
+            let cx = cx.clone();
+            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &cx.node.elections().describe_logs(&request).await)) })))
         }
         Api::MaintainLogs => {
             let (request, cx) = (responder.decode(cx, body)?, cx.clone());

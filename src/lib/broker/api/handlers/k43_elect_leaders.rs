@@ -1,5 +1,7 @@
 //! Key 43, ElectLeaders.
 
+use std::time::Duration;
+
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
@@ -47,7 +49,14 @@ pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -
         let pairs = topics.into_iter().flat_map(|row| row.partitions.into_iter().map(move |partition| (row.topic.clone(), partition)));
         pairs.collect()
     });
-    let elected = match cx.node.controller_client.control(Command::ElectLeaders { election, partitions: named }).await {
+    let reply = match election {
+        Election::Preferred => cx.node.controller_client.control(Command::ElectLeaders { election, partitions: named }).await,
+        Election::Unclean => {
+            let timeout = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+            cx.node.elections().elect_uncleanly(named, timeout).await
+        }
+    };
+    let elected = match reply {
         Ok(Reply::Elected(elected)) => elected,
         Ok(other) => unreachable!("unexpected reply to ElectLeaders: {other:?}"),
         Err(error) => return failed(requested, to_wire::control(&error)),

@@ -260,7 +260,7 @@ impl ControllerClient {
         self.submit(AnyCommand::Internal(command)).await.map(|done| done.index)
     }
 
-    async fn submit(&self, work: AnyCommand) -> Result<CommandResult, ControlError> {
+    pub(super) async fn submit(&self, work: AnyCommand) -> Result<CommandResult, ControlError> {
         let (reply, result) = oneshot::channel();
         self.enqueue(ControllerRequest::Command { command: work, reply })?;
         result.await.map_err(|_| ControlError::Stopping)?

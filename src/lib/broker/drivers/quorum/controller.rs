@@ -19,13 +19,14 @@ use crate::broker::telemetry::notices::Notices;
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::controller::{
     Annotation, BrokerRef, ClusterImage, Command, ControllerError, Decision, DecisionContext, InternalCommand, Leases, Record, Reply,
-    decide, first_records,
+    decide, decide_with_contacts, first_records,
 };
 use crate::log::DataFolder;
 use crate::raft::{ChangeBasis, EntryBasis, MembershipChange, ProposeError};
 use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, limits};
 
 use super::driver::DriverCommand;
+use super::elections::contacts_of;
 use super::membership::next_member_change;
 use super::report::REPLICA_LIMIT;
 use super::roles::{Members, Role};
@@ -394,14 +395,15 @@ impl Term<'_> {
             image.apply(&record);
             records.push(record);
         }
+        let contacts = contacts_of(me, self.controller.quorum.incarnation(), &self.controller.peers);
         for pending in batch {
             let mut new_id = random_id;
             let coming_count = awaited.iter().filter(|id| image.broker(**id).is_none()).count();
             let (fixed, folds_case) = (&self.controller.metadata.fixed, self.controller.dir.folds_case());
             let mut rules = DecisionContext { config: &settings, fixed, next_index: index, new_id: &mut new_id, coming_count, folds_case };
             let Decision { records: more, reply } = match &pending.command {
-                AnyCommand::Command(command) => decide(&image, command, &mut rules),
-                AnyCommand::Internal(command) => Decision { records: command.decide(&image), reply: Reply::Broker(Ok(())) },
+                AnyCommand::Command(command) => decide_with_contacts(&image, command, &mut rules, &contacts),
+                AnyCommand::Internal(command) => command.decide(&image, &rules),
             };
             more.iter().for_each(|record| image.apply(record));
             records.extend(more);

@@ -4,6 +4,7 @@
 //! * `applier`: the thread that applies committed entries.
 //! * `controller`: the task that decides commands while this node is the leader.
 //! * `client`: sends commands to the controller, wherever it is.
+//! * `elections`: unclean elections, which need the replicas' reports.
 //! * `lifecycle`: registration, heartbeats and controlled shutdown.
 //! * `membership`, `voters`: automatic and explicit changes of the members.
 //! * `peer_reports`: asks the other nodes for their voters, which may be newer than this node's.
@@ -15,6 +16,7 @@ mod applier;
 mod client;
 mod controller;
 mod driver;
+mod elections;
 mod entry;
 mod health;
 mod lifecycle;
@@ -32,6 +34,7 @@ pub use applier::Publisher;
 pub use client::{ControllerClient, handle_control};
 pub use controller::{BrokerHeartbeat, Controller, HeartbeatReply};
 pub use driver::Unavailable;
+pub(crate) use elections::Elections;
 pub use health::HealthCheck;
 pub use lifecycle::{BrokerEndpoints, Lifecycle};
 pub use peer_reports::collect_reports;

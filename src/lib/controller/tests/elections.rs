@@ -1,0 +1,62 @@
+//! The script commands that stand in for the controller's node: its connections, its surveys of logs, and its internal commands.
+
+use super::*;
+use crate::types::Offset;
+
+impl Harness {
+    /// Runs a command that changes only what the node knows. Returns `None` for any other.
+    pub(super) fn observe(&mut self, words: &[&str]) -> Option<String> {
+        match words {
+            ["reach", contacts @ ..] => {
+                self.contacts = Some(Contacts(contacts.iter().map(|word| contact(word)).collect()));
+                Some("done\n".to_owned())
+            }
+            ["survey", topic, reports @ ..] => {
+                let offline = Trigger::Request(Some(vec![((*topic).to_owned(), 0)])).select(&self.image);
+                let reports: LogReports = reports.iter().map(|word| report(word)).collect();
+                self.surveys = offline.into_iter().map(|partition| Survey { partition, reports: reports.clone() }).collect();
+                let is_complete = self.surveys.iter().all(|survey| survey.is_complete(&self.image, &self.contacts()));
+                Some(if is_complete { "complete\n" } else { "waits\n" }.to_owned())
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn contacts(&self) -> Contacts {
+        self.contacts.clone().unwrap_or_else(|| Contacts::assumed(&self.image))
+    }
+
+    /// Parses `elect-surveyed config`, `elect-surveyed t-0` and `recover BROKER TOPIC EPOCH`. Returns `None` for any other command.
+    pub(super) fn parse_internal(&self, words: &[&str]) -> Option<InternalCommand> {
+        let trigger = match words {
+            ["elect-surveyed", "config"] => Trigger::Config,
+            ["elect-surveyed", partition] => {
+                let (topic, index) = partition.rsplit_once('-').expect("topic-partition");
+                Trigger::Request(Some(vec![(topic.to_owned(), number(index))]))
+            }
+            _ => return None,
+        };
+        Some(InternalCommand::ElectUncleanly(UncleanElection { trigger, surveys: self.surveys.clone() }))
+    }
+}
+
+/// Parses `BROKER=INCARNATION`, with `/gone` if the connection has ended.
+fn contact(word: &str) -> (BrokerId, Contact) {
+    let (id, rest) = word.split_once('=').expect("broker=incarnation");
+    let incarnation = Uuid::from_bytes([number(rest.trim_end_matches("/gone")); 16]);
+    (BrokerId::new(number(id)).expect("an id"), Contact { incarnation, is_connected: !rest.ends_with("/gone") })
+}
+
+/// Parses `BROKER=EPOCH/END`, with `/damaged` if the log is, or `BROKER=unavailable`.
+fn report(word: &str) -> (BrokerId, LogReport) {
+    let (id, rest) = word.split_once('=').expect("broker=report");
+    let report = match rest.split('/').collect::<Vec<_>>()[..] {
+        [epoch, end, ..] => LogReport::Open {
+            last_epoch: LeaderEpoch::new(number(epoch)),
+            end: Offset::new(number(end)).expect("an offset"),
+            is_damaged: rest.ends_with("/damaged"),
+        },
+        _ => LogReport::Unavailable,
+    };
+    (BrokerId::new(number(id)).expect("an id"), report)
+}

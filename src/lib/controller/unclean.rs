@@ -1,0 +1,194 @@
+//! Decides unclean leader elections from the replicas' reports about their logs.
+//!
+//! The metadata does not say how long a log is, so no other command elects uncleanly. A partition goes offline first, which also stops its
+//! logs from changing. The controller's node then surveys the active replicas, and submits an [`UncleanElection`] with their reports.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
+
+use super::change::Elector;
+use super::command::{BrokerRef, Election};
+use super::contacts::{Contacts, Liveness};
+use super::decide::{Decision, DecisionContext};
+use super::elect;
+use super::image::{ClusterImage, Partition, Topic};
+use super::record::Record;
+use super::reply::Reply;
+
+/// A command that elects leaders from outside the ISR and the eligible leader replicas (ELR).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UncleanElection {
+    pub trigger: Trigger,
+    pub surveys: Vec<Survey>,
+}
+
+/// Who has accepted the loss of records.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Trigger {
+    /// An ElectLeaders request for these topic names and partition indexes, or for all partitions.
+    Request(Option<Vec<(String, i32)>>),
+    /// `unclean.leader.election.enable`.
+    Config,
+}
+
+/// A partition that has no leader although it has active replicas.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct OfflinePartition {
+    pub topic: TopicId,
+    pub index: PartitionIndex,
+    leader_epoch: LeaderEpoch,
+    /// The active replicas.
+    pub candidates: Vec<BrokerRef>,
+}
+
+/// The reports of a partition's candidates. They are valid only while the partition stays as it was.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Survey {
+    pub partition: OfflinePartition,
+    pub reports: LogReports,
+}
+
+/// A candidate has no entry if it runs but has not reported, as klog 0.1.2 and earlier never do.
+pub(crate) type LogReports = BTreeMap<BrokerId, LogReport>;
+
+/// The state of a candidate's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LogReport {
+    /// The broker is unreachable, or could not open the log.
+    Unavailable,
+    Open {
+        /// The leader epoch of the last record, if there is one.
+        last_epoch: Option<LeaderEpoch>,
+        end: Offset,
+        /// Whether some records are known to be corrupt or missing.
+        is_damaged: bool,
+    },
+}
+
+impl UncleanElection {
+    /// Only a request that was carried out gets [`Reply::Elected`]. Nothing happens if a partition that it selects has no valid survey, and
+    /// the caller must survey again.
+    pub(super) fn decide(&self, image: &ClusterImage, cx: &DecisionContext<'_>) -> Decision {
+        let surveys: BTreeMap<_, _> = self.surveys.iter().map(|survey| (survey.partition.key(), survey)).collect();
+        let reports_of = |offline: &OfflinePartition| {
+            surveys.get(&offline.key()).filter(|survey| survey.partition == *offline).map(|survey| &survey.reports)
+        };
+        let selected = self.trigger.select(image);
+        let reports: BTreeMap<_, _> = selected.iter().filter_map(|offline| Some((offline.key(), reports_of(offline)?))).collect();
+        let mut records = Vec::new();
+        let reply = match &self.trigger {
+            Trigger::Request(named) if reports.len() == selected.len() => {
+                Reply::Elected(elect::leaders(image, Election::Unclean, named.as_deref(), &reports, cx, &mut records))
+            }
+            Trigger::Request(_) => Reply::Broker(Ok(())),
+            Trigger::Config => {
+                elect_where_enabled(image, &reports, cx, &mut records);
+                Reply::Broker(Ok(()))
+            }
+        };
+        Decision { records, reply }
+    }
+}
+
+fn elect_where_enabled(image: &ClusterImage, reports: &elect::ReportsByPartition<'_>, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {
+    let elector = Elector::new(image, cx);
+    let is_enabled = |topic: &&std::sync::Arc<Topic>| elector.config_of(topic).is_unclean();
+    let named = reports.keys().filter_map(|(id, index)| Some((image.topic_by_id(*id).filter(is_enabled)?.name.to_string(), index.get())));
+    elect::leaders(image, Election::Unclean, Some(&named.collect::<Vec<_>>()), reports, cx, records);
+}
+
+impl Trigger {
+    /// Returns the offline partitions to which the trigger may apply. The topics' configs are not checked.
+    pub(crate) fn select(&self, image: &ClusterImage) -> Vec<OfflinePartition> {
+        let named: Option<BTreeSet<(&str, i32)>> = match self {
+            Trigger::Request(Some(named)) => Some(named.iter().map(|(topic, index)| (topic.as_str(), *index)).collect()),
+            Trigger::Request(None) | Trigger::Config => None,
+        };
+        let mut selected = Vec::new();
+        for topic in image.topics() {
+            for (index, partition) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
+                if partition.leader.is_some() || named.as_ref().is_some_and(|named| !named.contains(&(topic.name.as_str(), index.get()))) {
+                    continue;
+                }
+                let active = partition.replicas.iter().filter_map(|id| image.broker(*id)).filter(|broker| broker.is_active());
+                let candidates: Vec<BrokerRef> = active.map(|broker| BrokerRef { broker: broker.id, epoch: broker.epoch }).collect();
+                if !candidates.is_empty() {
+                    selected.push(OfflinePartition { topic: topic.id, index, leader_epoch: partition.leader_epoch, candidates });
+                }
+            }
+        }
+        selected
+    }
+}
+
+impl OfflinePartition {
+    pub(crate) fn key(&self) -> (TopicId, PartitionIndex) {
+        (self.topic, self.index)
+    }
+
+    /// Returns the replicas that would be elected without an unclean election if they were active.
+    pub(crate) fn awaited_leaders(&self, image: &ClusterImage) -> Vec<BrokerId> {
+        let Some(partition) = self.state(image) else { return Vec::new() };
+        let eligible = [&partition.isr[..], &partition.elr[..]].concat();
+        if eligible.is_empty() { partition.last_known_elr.clone() } else { eligible }
+    }
+
+    fn state<'a>(&self, image: &'a ClusterImage) -> Option<&'a Partition> {
+        image.topic_by_id(self.topic)?.partition(self.index)
+    }
+}
+
+impl Survey {
+    /// Whether waiting is unlikely to change the result: no replica may be starting, and the candidates can be compared.
+    pub(crate) fn is_complete(&self, image: &ClusterImage, contacts: &Contacts) -> bool {
+        let Some(state) = self.partition.state(image) else { return false };
+        let brokers = || state.replicas.iter().filter_map(|id| image.broker(*id));
+        let needs_reports = self.partition.candidates.len() > 1;
+        let is_starting = brokers().any(|broker| contacts.may_be_starting(broker));
+        let is_silent = brokers().any(|broker| broker.is_active() && contacts.liveness(broker) != Liveness::Serving);
+        let lacks_report = self.partition.candidates.iter().any(|candidate| !self.reports.contains_key(&candidate.broker));
+        !(is_starting || is_silent || (needs_reports && lacks_report))
+    }
+}
+
+/// Returns the candidate with the most complete intact log. `candidates` is ordered by what the metadata suggests, best first.
+///
+/// That order breaks ties. It also decides between a candidate that has not reported and those that have reported records.
+pub(super) fn choose_leader(partition: &Partition, candidates: &[BrokerId], reports: &LogReports) -> Option<BrokerId> {
+    let rank_of = |id: &BrokerId| reports.get(id).map(|report| Rank::of(*report, partition.bare.contains(id)));
+    let likeliest = candidates.iter().find(|id| rank_of(id).is_none_or(|rank| rank.has_records));
+    if let Some(unreported) = likeliest.filter(|id| !reports.contains_key(id)) {
+        return Some(*unreported);
+    }
+    candidates.iter().min_by_key(|id| Reverse(rank_of(id))).copied()
+}
+
+/// The order of reported logs. The fields are compared from the top, and the greatest log leads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_open: bool,
+    has_records: bool,
+    /// The epochs of a log that was written under discarded metadata say nothing about this history.
+    is_from_this_history: bool,
+    is_intact: bool,
+    last_epoch: Option<LeaderEpoch>,
+    end: Offset,
+}
+
+impl Rank {
+    fn of(report: LogReport, is_bare: bool) -> Rank {
+        match report {
+            LogReport::Unavailable => Rank::default(),
+            LogReport::Open { last_epoch, end, is_damaged } => Rank {
+                is_open: true,
+                has_records: last_epoch.is_some(),
+                is_from_this_history: !is_bare,
+                is_intact: !is_damaged,
+                last_epoch,
+                end,
+            },
+        }
+    }
+}
