@@ -1,4 +1,4 @@
-//! Cluster state that klog 0.1.0 and 0.1.1 do not know: deleted topics, replica limits, cordons, explicit quorum roles and restores.
+//! Cluster state that klog 0.1.0 and 0.1.1 do not know: for example deleted topics, replica limits and explicit quorum roles.
 //!
 //! Those versions stop at an unknown record type, and drop unknown fields from their snapshots. This state is therefore stored as configs
 //! of a reserved broker id, which they keep and never show. Clients cannot set these keys, because unknown config keys are rejected.
@@ -6,15 +6,18 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::types::{BrokerId, LeaderEpoch, TopicId, TopicName};
+use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TopicId, TopicName};
 
 use super::command::Resource;
+use super::internal_topics::HeldMinIsr;
 use super::record::Record;
 
 /// The number of deleted topics to remember. A node that misses more deletions moves the directories of the oldest ones out of the way,
 /// instead of deleting them.
 const DELETED_TOPICS_MAX: usize = 10_000;
 const RESERVED_BROKER_ID: i32 = i32::MAX;
+/// The value of an [`Annotation::HeldMinIsr`] that ends the hold.
+const RELEASED: &str = "released";
 
 /// The role in the metadata quorum that an operator has chosen for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +40,10 @@ pub(crate) enum Annotation {
     RestoreEpoch(LeaderEpoch),
     /// The id of a topic that a reset or restore removed. The next topic of that name gets it, because open clients still use it.
     ReservedTopicId(TopicId, TopicName),
+    /// The leader epoch that a partition's last unclean election began.
+    UncleanEpoch(TopicId, PartitionIndex, LeaderEpoch),
+    /// `None` releases the config.
+    HeldMinIsr(TopicId, Option<HeldMinIsr>),
 }
 
 impl Annotation {
@@ -49,6 +56,8 @@ impl Annotation {
             Annotation::QuorumRole(broker, QuorumRole::Observer) => (format!("klog.quorum.role/{broker}"), "observer".to_owned()),
             Annotation::RestoreEpoch(epoch) => ("klog.restore/epoch".to_owned(), epoch.to_string()),
             Annotation::ReservedTopicId(id, name) => (format!("klog.reserved/{id}"), name.to_string()),
+            Annotation::UncleanEpoch(id, index, epoch) => (format!("klog.unclean/{index}/{id}"), epoch.to_string()),
+            Annotation::HeldMinIsr(id, held) => (format!("klog.min.isr/{id}"), held.map_or(RELEASED.to_owned(), HeldMinIsr::to_text)),
         };
         let resource = Resource::Broker(BrokerId::new(RESERVED_BROKER_ID).expect("not negative"));
         Record::Setting { resource, name, value: Some(value) }
@@ -67,6 +76,13 @@ impl Annotation {
             ("klog.quorum.role", "observer") => Some(Annotation::QuorumRole(broker()?, QuorumRole::Observer)),
             ("klog.restore", epoch) => Some(Annotation::RestoreEpoch(LeaderEpoch::new(epoch.parse().ok()?)?)),
             ("klog.reserved", name) => Some(Annotation::ReservedTopicId(TopicId::parse(subject)?, TopicName::new(name).ok()?)),
+            ("klog.unclean", epoch) => {
+                let (index, id) = subject.split_once('/')?;
+                let index = PartitionIndex::new(index.parse().ok()?)?;
+                Some(Annotation::UncleanEpoch(TopicId::parse(id)?, index, LeaderEpoch::new(epoch.parse().ok()?)?))
+            }
+            ("klog.min.isr", RELEASED) => Some(Annotation::HeldMinIsr(TopicId::parse(subject)?, None)),
+            ("klog.min.isr", held) => Some(Annotation::HeldMinIsr(TopicId::parse(subject)?, Some(HeldMinIsr::parse(held)?))),
             _ => None,
         }
     }
@@ -84,15 +100,26 @@ pub(crate) struct Annotations {
     pub quorum_roles: BTreeMap<BrokerId, QuorumRole>,
     pub restore_epoch: LeaderEpoch,
     pub reserved_topic_ids: Arc<VecDeque<(TopicId, TopicName)>>,
+    unclean_epochs: Arc<BTreeMap<TopicId, BTreeMap<PartitionIndex, LeaderEpoch>>>,
+    pub held_min_isr: BTreeMap<TopicId, HeldMinIsr>,
 }
 
 impl Annotations {
+    /// Returns the leader epoch that the partition's last unclean election began. Versions before 0.1.3 do not record it.
+    pub(crate) fn unclean_epoch(&self, topic: TopicId, index: PartitionIndex) -> Option<LeaderEpoch> {
+        self.unclean_epochs.get(&topic)?.get(&index).copied()
+    }
+
     pub(super) fn apply(&mut self, annotation: Annotation) {
         match annotation {
             Annotation::DeletedTopic(id, name) => {
                 if let Some(index) = self.reserved_topic_ids.iter().position(|(reserved, _)| *reserved == id) {
                     Arc::make_mut(&mut self.reserved_topic_ids).remove(index);
                 }
+                if self.unclean_epochs.contains_key(&id) {
+                    Arc::make_mut(&mut self.unclean_epochs).remove(&id);
+                }
+                self.held_min_isr.remove(&id);
                 let deleted = Arc::make_mut(&mut self.deleted_topics);
                 if deleted.len() >= DELETED_TOPICS_MAX {
                     deleted.pop_front();
@@ -104,6 +131,11 @@ impl Annotations {
             Annotation::QuorumRole(broker, role) => _ = self.quorum_roles.insert(broker, role),
             Annotation::RestoreEpoch(epoch) => self.restore_epoch = epoch,
             Annotation::ReservedTopicId(id, name) => Arc::make_mut(&mut self.reserved_topic_ids).push_back((id, name)),
+            Annotation::UncleanEpoch(id, index, epoch) => {
+                Arc::make_mut(&mut self.unclean_epochs).entry(id).or_default().insert(index, epoch);
+            }
+            Annotation::HeldMinIsr(id, Some(held)) => _ = self.held_min_isr.insert(id, held),
+            Annotation::HeldMinIsr(id, None) => _ = self.held_min_isr.remove(&id),
         }
     }
 
@@ -114,7 +146,18 @@ impl Annotations {
         let roles = self.quorum_roles.iter().map(|(broker, role)| Annotation::QuorumRole(*broker, *role));
         let restore = (self.restore_epoch > LeaderEpoch::ZERO).then_some(Annotation::RestoreEpoch(self.restore_epoch));
         let reserved = self.reserved_topic_ids.iter().map(|(id, name)| Annotation::ReservedTopicId(*id, name.clone()));
-        deleted.chain(limits).chain(cordons).chain(roles).chain(restore).chain(reserved).map(|annotation| annotation.to_record())
+        let unclean =
+            self.unclean_epochs.iter().flat_map(|(id, all)| all.iter().map(|(index, epoch)| Annotation::UncleanEpoch(*id, *index, *epoch)));
+        let held = self.held_min_isr.iter().map(|(id, held)| Annotation::HeldMinIsr(*id, Some(*held)));
+        deleted
+            .chain(unclean)
+            .chain(held)
+            .chain(limits)
+            .chain(cordons)
+            .chain(roles)
+            .chain(restore)
+            .chain(reserved)
+            .map(|annotation| annotation.to_record())
     }
 }
 

@@ -114,6 +114,15 @@ impl<'a> Elector<'a> {
         }
     }
 
+    /// Returns the highest `min.insync.replicas` that any broker applies to a topic that sets none.
+    pub(super) fn default_min_isr(&self) -> usize {
+        let configured = self.configured_min_isr(&NONE);
+        if self.layers.cluster.contains_key(self.min_in_sync.name) {
+            return configured;
+        }
+        self.static_min_isr.values().copied().fold(configured, usize::max)
+    }
+
     /// Returns the smallest ISR with which any of `replicas`, as leader, would commit records. From that size on, ELR members fall behind.
     fn effective_min_isr(&self, config: ElectionConfig, replicas: &[BrokerId]) -> usize {
         let static_values = replicas.iter().filter_map(|id| self.static_min_isr.get(id).copied()).filter(|_| config.uses_static_min_isr);

@@ -11,7 +11,7 @@ use super::error::ControllerError;
 use super::image::ClusterImage;
 use super::record::Record;
 use super::reply::{Removed, Reply};
-use super::{access, brokers, configs, create, elect, isr, reassign};
+use super::{access, brokers, configs, create, elect, internal_topics, isr, reassign};
 
 /// A cluster's first block of producer ids is chosen from this many, which keeps ids at a readable nine digits.
 const FIRST_BLOCKS_COUNT: i64 = 1_000_000;
@@ -76,6 +76,7 @@ pub(crate) fn decide_with_contacts(image: &ClusterImage, command: &Command, cx: 
         Command::UnregisterBroker { broker } => Reply::Broker(brokers::unregister(image, *broker, cx, &mut records)),
         Command::AlterPartitions { from, changes } => {
             let altered = isr::alter(image, *from, changes, cx, &mut records);
+            internal_topics::raise_min_isr(image, cx, &mut records);
             elect::after_config_change(image, cx, &mut records);
             Reply::IsrAnswered(altered)
         }
@@ -91,6 +92,7 @@ pub(crate) fn decide_with_contacts(image: &ClusterImage, command: &Command, cx: 
         Command::CreatePartitions { topics, .. } => Reply::Grown(create::partitions(image, topics, &mut records)),
         Command::AlterConfigs { changes, .. } => {
             let altered = configs::alter(image, changes, cx, &mut records);
+            internal_topics::raise_min_isr(image, cx, &mut records);
             elect::after_config_change(image, cx, &mut records);
             Reply::Altered(altered)
         }

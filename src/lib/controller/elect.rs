@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::types::{BrokerId, PartitionIndex, TopicId, limits};
 
+use super::annotations::Annotation;
 use super::change::{Elector, PartitionChange};
 use super::command::{Election, Resource};
 use super::decide::DecisionContext;
@@ -36,6 +37,9 @@ pub(super) fn leaders(
         let (topic, index, current) = found.ok_or_else(|| ControllerError::UnknownPartition { topic: topic.to_owned(), partition })?;
         let reports = reports.get(&(topic.id, index)).copied().unwrap_or(&no_reports);
         let partition = elect(&elector, topic, current, election, reports)?;
+        if election == Election::Unclean && partition.leader.is_some() {
+            records.push(Annotation::UncleanEpoch(topic.id, index, partition.leader_epoch).to_record());
+        }
         records.push(Record::Partition { topic: topic.id, index, partition });
         Ok(Elected)
     };

@@ -85,7 +85,8 @@ pub struct Partition {
     /// An unclean election considers them last, in this order: first those with shortened logs, then those that were empty, by how long
     /// they may have replicated since.
     pub emptied: Vec<BrokerId>,
-    /// The members of `emptied` whose logs are empty and that have had no leader to replicate from since.
+    /// The members of `emptied` whose logs are empty, or were written under discarded metadata, and that have had no leader to replicate
+    /// from since.
     pub bare: Vec<BrokerId>,
     /// The replicas that a reassignment is adding.
     pub adding: Vec<BrokerId>,

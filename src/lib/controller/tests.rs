@@ -143,6 +143,11 @@ impl Harness {
 
     fn record(&self, record: &Record) -> String {
         let text = |value: &Option<String>| value.clone().map_or("default".to_owned(), |value| format!("'{value}'"));
+        match Annotation::of_record(record) {
+            Some(Annotation::UncleanEpoch(id, index, epoch)) => return format!("{}-{index} unclean epoch {epoch}", self.name(id)),
+            Some(Annotation::HeldMinIsr(id, held)) => return format!("{} holds {held:?}", self.name(id)),
+            _ => (),
+        }
         match record {
             Record::Cluster { id } => format!("cluster {id}"),
             Record::Broker(broker) => {

@@ -82,7 +82,7 @@ impl<O: Observer> Driver<O> {
         Some((self.replica.next_fetch(log.latest_epoch())?, log.start()))
     }
 
-    /// Applies the leader's response to `request`. Blocks briefly if the log must be truncated.
+    /// Applies the leader's response to `request`. Blocks if the log must be truncated.
     pub fn handle_fetch_response(
         &mut self,
         request: &FollowerFetch,
@@ -100,6 +100,21 @@ impl<O: Observer> Driver<O> {
             && let Some(leader) = compaction.or_else(|| log.config().topic.compact.then(|| LeaderCompaction::from_gaps(end, batches)))
         {
             action = self.check_removal_offset(request.leader_epoch, leader)?;
+        }
+        match (action, response) {
+            (FollowerAction::CutTo(from) | FollowerAction::CopyAnew(from), _) => self.copy_committed_tail(request.leader_epoch, from),
+            // The logs diverge somewhere above the high watermark.
+            (FollowerAction::StartAt(_), LeaderFetchResult::Diverging { .. }) => {
+                self.copy_committed_tail(request.leader_epoch, high_watermark)
+            }
+            (
+                FollowerAction::StartAt(_)
+                | FollowerAction::Nothing
+                | FollowerAction::Append
+                | FollowerAction::AskRange
+                | FollowerAction::Rest,
+                _,
+            ) => (),
         }
         let log = self.log.as_mut().ok_or(CopyError::Gone)?;
         let without_jobs = |next| Ok((next, AppendJobs::default()));
@@ -132,6 +147,22 @@ impl<O: Observer> Driver<O> {
         // After an unclean election, the next start would mistake the checkpointed high watermark for data loss.
         let needs_checkpoint = recovery_point_fell? || self.replica.high_watermark() < high_watermark;
         without_jobs(if needs_checkpoint { FetcherAction::NoteRecoveryPoint } else { self.continue_fetching(start) })
+    }
+
+    /// Keeps a copy of the records from offset `from` on, unless they are only the uncommitted tail that any failover leaves.
+    ///
+    /// The high watermark alone does not tell, because its checkpoint lags after a crash. Any record from before an unclean election may
+    /// have been committed. The truncation goes ahead even if the copy fails.
+    fn copy_committed_tail(&mut self, leader_epoch: LeaderEpoch, from: Offset) {
+        let Some(log) = &self.log else { return };
+        let from = from.max(log.start());
+        let may_be_committed = from < self.replica.high_watermark() || log.latest_epoch() < self.unclean_epoch;
+        if from >= log.end() || !may_be_committed || self.copied_tail == Some((leader_epoch, from)) {
+            return;
+        }
+        self.copied_tail = Some((leader_epoch, from));
+        let copy = log.copy_tail(from);
+        self.observer.report(log.tp(), StorageEvent::TailCopied { from, copy });
     }
 
     /// Decides whether the records of a compacted partition may be appended, or the log must be rebuilt first.

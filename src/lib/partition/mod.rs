@@ -80,6 +80,8 @@ pub(crate) enum StorageEvent<'a> {
     CorruptBatchFetched(Offset),
     /// A follower removed records. `high_watermark` is the value before the truncation.
     Truncated { removed: Range<Offset>, high_watermark: Offset },
+    /// A follower is about to remove the records from this offset on, which may have been committed. `copy` is their new directory.
+    TailCopied { from: Offset, copy: io::Result<PathBuf> },
     /// A follower's log predates the removal offset and was emptied. Its files are kept in `copy`.
     Stale { copy: PathBuf },
 }
@@ -96,6 +98,10 @@ pub(crate) struct Driver<O> {
     /// The partition epoch in which the controller rejected a proposal. In that epoch, a leader that has lost its followers shrinks the ISR
     /// instead of resigning.
     rejected_in: Option<i32>,
+    /// The leader epoch that the partition's last unclean election began.
+    unclean_epoch: Option<LeaderEpoch>,
+    /// The leader epoch and first offset of the last copy of truncated records. A truncation that fails is retried without another copy.
+    copied_tail: Option<(LeaderEpoch, Offset)>,
     /// Scratch space of [`Driver::step`], kept to avoid an allocation per event.
     effects: Vec<Effect>,
     deferred: DeferredWakeups,
@@ -113,7 +119,17 @@ impl<O: Observer> Driver<O> {
     /// Creates a driver. `replica` must have been created with the offsets of `log`.
     pub fn new(log: Log, replica: Replica, observer: O) -> Self {
         let (compaction, deferred) = Default::default();
-        let mut driver = Driver { log: Some(log), replica, compaction, rejected_in: None, effects: Vec::new(), deferred, observer };
+        let mut driver = Driver {
+            log: Some(log),
+            replica,
+            compaction,
+            rejected_in: None,
+            unclean_epoch: None,
+            copied_tail: None,
+            effects: Vec::new(),
+            deferred,
+            observer,
+        };
         driver.reset_compaction();
         driver
     }
@@ -138,6 +154,11 @@ impl<O: Observer> Driver<O> {
             }
             self.wake_all();
         }
+    }
+
+    /// Records the leader epoch that an unclean election began. Call it before assigning that epoch.
+    pub fn set_unclean_epoch(&mut self, epoch: LeaderEpoch) {
+        self.unclean_epoch = Some(epoch);
     }
 
     /// Applies a topic config and returns whether it differs from the previous one.

@@ -86,7 +86,10 @@ impl Observer for Output {
     }
 
     fn report(&mut self, tp: &TopicPartition, event: StorageEvent<'_>) {
-        assert!(matches!(event, StorageEvent::Truncated { .. } | StorageEvent::Stale { .. }), "{tp}: {event:?} without a storage fault");
+        assert!(
+            matches!(event, StorageEvent::Truncated { .. } | StorageEvent::Stale { .. } | StorageEvent::TailCopied { copy: Ok(_), .. }),
+            "{tp}: {event:?} without a storage fault"
+        );
         self.has_truncated = true;
         self.was_stale |= matches!(event, StorageEvent::Stale { .. });
     }

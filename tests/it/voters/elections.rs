@@ -13,6 +13,14 @@ impl Cluster {
         let leader_now = || self.partitions(topic)[0]["leader"].as_i64().filter(|id| *id >= 0);
         until("the leader is as expected", TEST_TIMEOUT, || (leader_now() == leader).then_some(()));
     }
+
+    /// Returns the values in the only stray directory of a topic's first partition.
+    fn stray_values(&self, node: i32, topic: &str) -> String {
+        let strays = self.directories(node, &format!("{topic}-0."));
+        let [stray] = &strays[..] else { panic!("not one directory: {strays:?}") };
+        assert!(stray.ends_with("-stray"), "{stray}");
+        self.sandbox.run(&format!("log dump -f %s\\n {}", self.data(node).join(stray).display())).assert_success().stdout
+    }
 }
 
 #[tokio::test]
@@ -47,7 +55,7 @@ async fn newest_backup_of_a_partition_leads_after_an_unclean_election() {
 }
 
 #[tokio::test]
-async fn unclean_election_ends_a_reassignment() {
+async fn records_that_an_unclean_election_discards_are_kept_as_strays() {
     let mut cluster = Cluster::of_three(&[]);
     cluster.klog("topic create truncated --assign 1:2").assert_success();
     cluster.klog("topic create moved --assign 1").assert_success();
@@ -71,6 +79,10 @@ async fn unclean_election_ends_a_reassignment() {
     cluster.start(&[1]);
     cluster.await_in_sync("truncated", 2);
     assert_eq!(cluster.consume("truncated"), "replicated\n");
+    for topic in ["truncated", "moved"] {
+        assert_eq!(cluster.stray_values(1, topic), numbers(100), "{topic}");
+    }
+    assert!(cluster.log(1).contains("truncated-0: kept a copy of the records from offset 1"));
 }
 
 #[tokio::test]
@@ -95,4 +107,25 @@ async fn partitions_return_after_an_outage_although_one_node_stays_silent() {
         cluster.produce(topic, "new\n");
         assert_eq!(cluster.consume(topic), "kept\nnew\n");
     }
+}
+
+#[tokio::test]
+async fn groups_commit_while_the_second_broker_of_a_growing_cluster_is_stopped() {
+    let mut cluster = Cluster::new(&[1], &["min.insync.replicas=2"]);
+    let min_isr =
+        |cluster: &Cluster| cluster.klog("topic config get __consumer_offsets min.insync.replicas --no-headers").assert_success().stdout;
+    cluster.start(&[1]);
+    cluster.produce("t", "a\n");
+    cluster.klog("consume t -g g -e").assert_success();
+    let configured = min_isr(&cluster);
+    cluster.start(&[2]);
+    cluster.await_in_sync("__consumer_offsets", 2);
+    cluster.stop(&[2]);
+    cluster.produce("t", "b\n");
+    assert_eq!(cluster.klog("consume t -g g -e").assert_success().stdout, "b\n");
+    assert_eq!(cluster.klog("consume t -g g -e").assert_success().stdout, "");
+    cluster.start(&[3]);
+    cluster.start(&[2]);
+    cluster.await_in_sync("__consumer_offsets", 3);
+    until("the brokers' minimum applies again", TEST_TIMEOUT, || (min_isr(&cluster) == configured).then_some(()));
 }

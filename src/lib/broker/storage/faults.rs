@@ -63,6 +63,15 @@ impl StorageFaults {
         self.notices.log_once(&Notice::StaleReplica { tp: tp.clone(), copy });
     }
 
+    /// Logs where a follower has kept the records that it truncates, or why it could not.
+    pub(crate) fn tail_copied(&self, tp: &TopicPartition, from: Offset, copy: io::Result<std::path::PathBuf>) {
+        let tp = tp.clone();
+        self.notices.log_incident(&match copy {
+            Ok(copy) => Incident::TruncatedRecordsKept { tp, from, copy },
+            Err(error) => Incident::TruncatedRecordsNotKept { tp, from, why: error.to_string() },
+        });
+    }
+
     /// Logs and counts an I/O error on a log. Each cause is logged once, because it usually affects all partitions.
     pub(crate) fn failed(&self, tp: &TopicPartition, what: LogOperation, why: &io::Error) {
         self.count(tp, why);

@@ -339,6 +339,16 @@ impl Partition {
         self.lock().assign(tick, assignment);
     }
 
+    /// Records the leader epoch that an unclean election began.
+    pub(crate) fn set_unclean_epoch(&self, epoch: LeaderEpoch) {
+        self.lock().set_unclean_epoch(epoch);
+    }
+
+    /// Returns whether this replica has not been assigned `epoch` or a later one.
+    pub(crate) fn predates(&self, epoch: LeaderEpoch) -> bool {
+        self.lock().replica().assignment().leader_epoch < epoch
+    }
+
     /// Applies a topic config.
     pub fn configure(&self, tick: Tick, config: &Arc<LogConfig>) {
         let mut driver = self.lock();
@@ -502,6 +512,7 @@ impl Observer for BrokerObserver {
             StorageEvent::ReplicationFailed(error) => self.faults.failed(tp, LogOperation::Replicate, error),
             StorageEvent::CorruptBatchFetched(at) => self.faults.corrupt_batch_fetched(tp, at),
             StorageEvent::Truncated { removed, high_watermark } => self.faults.truncated(tp, removed, high_watermark),
+            StorageEvent::TailCopied { from, copy } => self.faults.tail_copied(tp, from, copy),
             StorageEvent::Stale { copy } => self.faults.stale(tp, copy),
         }
     }

@@ -377,7 +377,7 @@ impl Partitions {
         self.delete_replaced_topics(&changed, &old);
         let mut missing = self.find_missing(&changed, &old, &reconciled);
         self.defer_excess(&mut missing, target.image, checkpointed, found);
-        let (opened, outcome) = self.open_missing(&missing, &old, &reconciled, target.clock, checkpointed);
+        let (opened, mut outcome) = self.open_missing(&missing, &old, &reconciled, target.clock, checkpointed);
         self.record_attempts(&missing, &opened);
         let removed = self.update_table(&mut reconciled, target, &changed, &opened, &old);
         let (table, tick) = (self.table(), target.clock.tick());
@@ -391,6 +391,9 @@ impl Partitions {
                 if indexes.binary_search(&i).is_ok()
                     && let Some(now) = topic.partitions.get(i)
                 {
+                    if let Some(epoch) = target.image.annotations().unclean_epoch(topic.id, partition.tp().partition) {
+                        partition.set_unclean_epoch(epoch);
+                    }
                     partition.assigned(tick, assignment_of(now, &reconciled.active));
                     self.shared.replication.leaders.follow(partition);
                 }
@@ -402,17 +405,29 @@ impl Partitions {
         }
         // If a directory cannot be renamed, the next start treats it as a stray. The others are still deleted.
         removed.iter().for_each(|partition| self.shared.checkpoints.deleted(&partition.tp().topic));
-        let taken = removed.iter().filter_map(|partition| {
+        for partition in &removed {
             self.shared.watchdog.step();
-            let log = partition.take_log();
-            // The partition still names this node as its leader. Its coordinator learns of the removal from the missing log.
-            self.moved(partition.tp().topic.as_str()).into_iter().for_each(Notify::notify_one);
-            log
-        });
-        let deleted = taken.map(Log::delete);
-        deleted.fold(outcome, |outcome, deleted| {
-            outcome.and(deleted.map(|removal| self.remove_later([removal])).map_err(PartitionsError::from))
-        })
+            let deleted = self.delete_replica(partition, target);
+            outcome = outcome.and(deleted.map_err(PartitionsError::from));
+        }
+        outcome
+    }
+
+    /// Deletes a replica that is no longer assigned to this node. One that has missed an unclean election becomes a stray instead, because
+    /// it may have committed records that the remaining replicas lack.
+    fn delete_replica(&self, partition: &Partition, target: &ReconcileTarget<'_>) -> Result<(), LogError> {
+        let tp = partition.tp();
+        let log = partition.take_log();
+        // The partition still names this node as its leader. Its coordinator learns of the removal from the missing log.
+        self.moved(tp.topic.as_str()).into_iter().for_each(Notify::notify_one);
+        let Some(log) = log else { return Ok(()) };
+        let unclean_epoch = target.image.annotations().unclean_epoch(log.topic_id(), tp.partition);
+        if log.start() < log.end() && unclean_epoch.is_some_and(|epoch| partition.predates(epoch)) {
+            let closed = log.close(target.clock.wall());
+            return self.rename_as_stray(&self.shared.dir.partition(tp)).and(closed);
+        }
+        self.remove_later([log.delete()?]);
+        Ok(())
     }
 
     /// Deletes the logs of topics that were deleted and created again since the last reconciliation. The new logs need their directory

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem::{Discriminant, discriminant};
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -37,6 +38,11 @@ pub(crate) enum Incident {
     #[error("no leader for {first}{}: {} run 'klog cluster elect --unclean', which can lose records", and_others(*others_count),
         no_leader_reason(awaited))]
     NoLeader { first: TopicPartition, others_count: usize, awaited: Vec<BrokerId> },
+    #[error("{tp}: kept a copy of the records from offset {from}, which the leader lacks, in {}: remove it if you do not need it",
+        copy.display())]
+    TruncatedRecordsKept { tp: TopicPartition, from: Offset, copy: PathBuf },
+    #[error("{tp}: cannot keep a copy of the records from offset {from}, which the leader lacks: {why}")]
+    TruncatedRecordsNotKept { tp: TopicPartition, from: Offset, why: String },
     #[error("{tp}: truncated the log to offset {} (was {}) to match the leader", cut.start, cut.end)]
     Truncated { tp: TopicPartition, cut: Range<Offset> },
     #[error("{tp}: truncated the log to offset {} (was {}) to match the leader; offsets below {committed} were committed", cut.start, cut.end)]
@@ -70,6 +76,8 @@ impl Incident {
             Incident::ReplicaLagging { .. } => (Level::WARN, "replica_lagging"),
             Incident::UncleanElection { .. } => (Level::WARN, "unclean_election"),
             Incident::NoLeader { .. } => (Level::WARN, "partition_offline"),
+            Incident::TruncatedRecordsKept { .. } => (Level::WARN, "truncated_records_kept"),
+            Incident::TruncatedRecordsNotKept { .. } => (Level::WARN, "truncated_records_not_kept"),
             Incident::Truncated { .. } => (Level::INFO, "log_truncated"),
             Incident::CommittedTruncated { .. } => (Level::WARN, "committed_records_truncated"),
             Incident::MemberRemoved { .. } => (Level::WARN, "member_removed"),

@@ -29,6 +29,11 @@ impl Harness {
     /// Parses `elect-surveyed config`, `elect-surveyed t-0` and `recover BROKER TOPIC EPOCH`. Returns `None` for any other command.
     pub(super) fn parse_internal(&self, words: &[&str]) -> Option<InternalCommand> {
         let trigger = match words {
+            ["recover", broker, topic, epoch] => {
+                let topic = self.image.topic(topic).expect("a topic").id;
+                let log = (topic, PartitionIndex::new(0).expect("an index"), LeaderEpoch::new(number(epoch)).expect("an epoch"));
+                return Some(InternalCommand::RecoverLogs(self.broker_ref(broker).broker, vec![log]));
+            }
             ["elect-surveyed", "config"] => Trigger::Config,
             ["elect-surveyed", partition] => {
                 let (topic, index) = partition.rsplit_once('-').expect("topic-partition");

@@ -5,4 +5,5 @@ pub(super) mod housekeeping;
 mod idle;
 pub(super) mod removal;
 mod retention;
+mod tail_copy;
 pub(super) mod truncate;

@@ -62,16 +62,20 @@ pub fn set_stray_aside(dir: &Path) -> Result<PathBuf, LogError> {
     rename_uniquely(dir, "stray")
 }
 
-/// Renames a directory to `NAME.UNIQUE-SUFFIX` as Kafka does, shortening `NAME` to stay within 255 bytes.
 fn rename_uniquely(dir: &Path, suffix: &str) -> Result<PathBuf, LogError> {
+    let renamed = unique_sibling(dir, suffix).map_err(io_at(dir))?;
+    std::fs::rename(dir, &renamed).map_err(io_at(dir))?;
+    Ok(renamed)
+}
+
+/// Returns the path `NAME.UNIQUE-SUFFIX` beside a directory, as in Kafka. `NAME` is shortened to stay within 255 bytes.
+pub(super) fn unique_sibling(dir: &Path, suffix: &str) -> io::Result<PathBuf> {
     let mut random = [0; 16];
-    getrandom::fill(&mut random).map_err(io::Error::other).map_err(io_at(dir))?;
+    getrandom::fill(&mut random).map_err(io::Error::other)?;
     let unique: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
     let mut name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
     name.truncate(255 - ".-".len() - unique.len() - suffix.len());
-    let renamed = dir.with_file_name(format!("{name}.{unique}-{suffix}"));
-    std::fs::rename(dir, &renamed).map_err(io_at(dir))?;
-    Ok(renamed)
+    Ok(dir.with_file_name(format!("{name}.{unique}-{suffix}")))
 }
 
 /// Deletes the files of a segment.

@@ -9,6 +9,7 @@ mod model;
 mod recovery;
 pub(crate) mod repair;
 mod spare;
+mod tail_copy;
 mod txn;
 mod uncached;
 pub(crate) mod valid_states;

@@ -60,7 +60,7 @@ impl ControllerClient {
             }
             let parse = |log: &LogEpoch| Some((log.topic_id, PartitionIndex::new(log.partition)?, LeaderEpoch::new(log.leader_epoch)?));
             if !request.logs.is_empty() {
-                self.commit_locally(InternalCommand::RecoverLogs(request.logs.iter().filter_map(parse).collect())).await?;
+                self.commit_locally(InternalCommand::RecoverLogs(broker, request.logs.iter().filter_map(parse).collect())).await?;
             }
             Ok(())
         }

@@ -244,16 +244,18 @@ enum PartitionFate {
     /// The partition has several replicas, all on other nodes.
     Reassigned,
     /// The topic or partition is unknown, the name belongs to another topic, or the only replica is on another node. A sole replica is
-    /// unlikely to be reassigned while its node is down, so the directory may be that replica, mounted on the wrong node.
+    /// unlikely to be reassigned while its node is down, so the directory may be that replica, mounted on the wrong node. After an
+    /// unclean election, the directory may also have committed records that the other nodes lack.
     Unexplained,
 }
 
 impl UnassignedDirectory {
     fn of(found: &FoundPartition, image: &ClusterImage, checkpointed: &CheckpointedOffsets, removed: &Deletions) -> UnassignedDirectory {
         let same = image.topic(found.tp.topic.as_str()).filter(|topic| found.topic_id.is_none_or(|id| id == topic.id));
+        let unclean_epoch = same.and_then(|topic| image.annotations().unclean_epoch(topic.id, found.tp.partition));
         let partition = match same.and_then(|topic| topic.partition(found.tp.partition)) {
             _ if found.topic_id.is_some_and(|id| removed.names.get(&id) == Some(&found.tp.topic)) => PartitionFate::Deleted,
-            Some(partition) if partition.replicas.len() > 1 => PartitionFate::Reassigned,
+            Some(partition) if partition.replicas.len() > 1 && unclean_epoch.is_none() => PartitionFate::Reassigned,
             Some(_) | None => PartitionFate::Unexplained,
         };
         let (is_alone, has_crashed) = (image.brokers().len() == 1, checkpointed.shutdown != Shutdown::Clean);
