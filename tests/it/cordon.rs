@@ -9,7 +9,7 @@ use klog::wire::error::ErrorCode;
 
 use crate::raw::RawConnection;
 use crate::sandbox::Sandbox;
-use crate::support::{LONG_SESSION, Node, STABLE_CONTROLLER};
+use crate::support::{LONG_SESSION, Node, STABLE_CONTROLLER, TEST_TIMEOUT, until};
 
 /// Starts three nodes, with node 1 as controller. Node 3 has these static configs.
 fn start(configs_of_3: &str) -> Sandbox {
@@ -106,12 +106,21 @@ fn only_the_brokers_own_directory_can_be_cordoned() {
 fn a_restart_applies_a_changed_static_cordon() {
     let sandbox = Sandbox::new();
     let data = sandbox.path("data");
-    let serve = format!("serve --listen 127.0.0.1:0 --data {} --set cordoned.log.dirs=/elsewhere", data.display());
-    let refused = sandbox.run(&serve);
-    assert!(refused.code != 0 && refused.stderr.contains("this broker's log directory"), "{}", refused.stderr);
-    for (value, code) in [(data.to_str().unwrap(), 1), ("", 0)] {
+    for (value, code) in [(data.to_str().unwrap(), 1), ("/elsewhere", 0), ("*", 1), ("", 0)] {
         let mut node = Node::open(&data, &["--set", &format!("cordoned.log.dirs={value}")]);
         assert_eq!(sandbox.run(&format!("topic create t -b {}", node.address())).code, code, "{value}");
         node.stop();
     }
+}
+
+#[test]
+fn the_internal_topics_grow_when_a_cordon_is_lifted() {
+    let sandbox = start("");
+    sandbox.run("config set cordoned.log.dirs=* --broker 3").assert_success();
+    sandbox.run("topic create t -r 1").assert_success();
+    sandbox.produce("t", "a\n");
+    sandbox.run("consume t -g g -e").assert_success();
+    assert_eq!(brokers_of(&sandbox, "__consumer_offsets"), [1, 2]);
+    sandbox.run("config unset cordoned.log.dirs --broker 3").assert_success();
+    until("broker 3 has replicas", TEST_TIMEOUT, || (brokers_of(&sandbox, "__consumer_offsets") == [1, 2, 3]).then_some(()));
 }

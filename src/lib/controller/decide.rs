@@ -11,6 +11,7 @@ use super::error::ControllerError;
 use super::image::ClusterImage;
 use super::record::Record;
 use super::reply::{Removed, Reply};
+use super::unclean::UncleanElection;
 use super::{access, brokers, configs, create, elect, internal_topics, isr, reassign};
 
 /// A cluster's first block of producer ids is chosen from this many, which keeps ids at a readable nine digits.
@@ -53,10 +54,16 @@ pub fn first_records(id: Uuid, random: Uuid) -> [Record; 2] {
 
 /// Validates a command against `image`, and returns the records that carry it out together with the reply.
 pub fn decide(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<'_>) -> Decision {
-    decide_with_contacts(image, command, cx, &Contacts::assumed(image))
+    let mut decision = decide_with_contacts(image, command, cx, &Contacts::assumed(image));
+    if !decision.records.is_empty() {
+        let elected = UncleanElection::without_reports(&image.after(&decision.records), cx);
+        decision.records.extend(elected);
+    }
+    decision
 }
 
-/// Like [`decide`], for a controller that knows which brokers it can reach.
+/// Like [`decide`], for a controller that knows which brokers it can reach. It leaves the elections that `unclean.leader.election.enable`
+/// allows to the caller, which first asks the replicas for their logs.
 pub(crate) fn decide_with_contacts(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<'_>, contacts: &Contacts) -> Decision {
     let mut records = Vec::new();
     let reply = match command {
@@ -92,6 +99,7 @@ pub(crate) fn decide_with_contacts(image: &ClusterImage, command: &Command, cx: 
         Command::CreatePartitions { topics, .. } => Reply::Grown(create::partitions(image, topics, &mut records)),
         Command::AlterConfigs { changes, .. } => {
             let altered = configs::alter(image, changes, cx, &mut records);
+            internal_topics::raise_replication_if_uncordoned(image, cx, &mut records);
             internal_topics::raise_min_isr(image, cx, &mut records);
             elect::after_config_change(image, cx, &mut records);
             Reply::Altered(altered)

@@ -310,6 +310,15 @@ impl ClusterImage {
         }
     }
 
+    /// Returns the image that `records` produce.
+    pub(super) fn after(&self, records: &[Record]) -> ClusterImage {
+        let mut image = self.clone();
+        for record in records {
+            image.apply(record);
+        }
+        image
+    }
+
     fn topic_mut(&mut self, id: TopicId) -> &mut Topic {
         let name = self.names.get(&id).expect("records refer to existing topics");
         Arc::make_mut(self.topics.get_mut(name).expect("both maps hold the same topics"))

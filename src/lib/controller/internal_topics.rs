@@ -1,7 +1,7 @@
 //! Raises the replication factor of the internal topics when the cluster grows.
 //!
-//! They are created with fewer replicas than configured if there are too few brokers. Only a broker's first start triggers this, so an
-//! operator can still move replicas off a broker that is about to be removed.
+//! They are created with fewer replicas than configured if there are too few brokers. Only a broker's first start or the end of its cordon
+//! triggers this, so an operator can still move replicas off a broker that is about to be removed.
 //!
 //! `min.insync.replicas` is capped at the replication factor, so more replicas could make every write depend on the new brokers. The
 //! controller therefore holds the topic's minimum where it was, and raises it as far as the ISRs have a member to spare.
@@ -43,7 +43,7 @@ impl HeldMinIsr {
 
 /// Adds the reassignments of the internal topics to `records`, which must be the records that unfence a new broker.
 pub(super) fn raise_replication(image: &ClusterImage, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {
-    let image = image_after(image, records);
+    let image = image.after(records);
     for topic in image.topics().filter(|topic| topic.name.is_internal()) {
         let configured = NewTopic::on_demand(topic.name.as_str(), cx.config);
         let Replication::AtMost(factor) = configured.replication else { continue };
@@ -52,10 +52,22 @@ pub(super) fn raise_replication(image: &ClusterImage, cx: &DecisionContext<'_>, 
             continue;
         }
         let mut growth = hold_min_isr(&image, topic, &configured, cx);
-        let results = reassign::partitions(&image_after(&image, &growth), &rows, true, cx, &mut growth);
+        let results = reassign::partitions(&image.after(&growth), &rows, true, cx, &mut growth);
         if results.iter().any(|(_, started)| started.is_ok()) {
             records.append(&mut growth);
         }
+    }
+}
+
+/// Grows the internal topics if `records` lift a broker's cordon, which may have kept them from growing when it joined.
+pub(super) fn raise_replication_if_uncordoned(image: &ClusterImage, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {
+    let cordoned: Vec<BrokerId> = image.brokers().map(|broker| broker.id).filter(|id| image.is_cordoned(*id)).collect();
+    if cordoned.is_empty() {
+        return;
+    }
+    let after = image.after(records);
+    if cordoned.into_iter().any(|id| !after.is_cordoned(id)) {
+        raise_replication(image, cx, records);
     }
 }
 
@@ -103,7 +115,7 @@ pub(super) fn raise_min_isr(image: &ClusterImage, cx: &DecisionContext<'_>, reco
     if records.is_empty() || image.annotations().held_min_isr.is_empty() {
         return;
     }
-    let image = image_after(image, records);
+    let image = image.after(records);
     let default = Elector::new(&image, cx).default_min_isr();
     for (id, held) in &image.annotations().held_min_isr {
         let Some(topic) = image.topic_by_id(*id) else { continue };
@@ -138,12 +150,4 @@ fn hold(topic: &Topic, held: HeldMinIsr) -> [Record; 2] {
 
 fn set_min_isr(topic: &Topic, value: Option<usize>) -> Record {
     Record::TopicSetting { topic: topic.id, name: MIN_ISR.to_owned(), value: value.map(|value| value.to_string()) }
-}
-
-fn image_after(image: &ClusterImage, records: &[Record]) -> ClusterImage {
-    let mut image = image.clone();
-    for record in records {
-        image.apply(record);
-    }
-    image
 }

@@ -90,6 +90,13 @@ impl UncleanElection {
         };
         Decision { records, reply }
     }
+
+    /// Returns the records of the elections that the configs allow, judging the replicas by the metadata alone.
+    pub(super) fn without_reports(image: &ClusterImage, cx: &DecisionContext<'_>) -> Vec<Record> {
+        let offline = Trigger::Config.select(image);
+        let surveys = offline.into_iter().map(|partition| Survey { partition, reports: LogReports::new() }).collect();
+        UncleanElection { trigger: Trigger::Config, surveys }.decide(image, cx).records
+    }
 }
 
 fn elect_where_enabled(image: &ClusterImage, reports: &elect::ReportsByPartition<'_>, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {

@@ -35,10 +35,12 @@ use crate::log::DataFolder;
 use crate::types::{BrokerId, SystemClock, Uuid, limits};
 
 /// Opens the data directory and the metadata log. Starts no task and opens no partition. Blocks.
-pub fn open(config: ServerConfig, internal_address: Option<String>) -> Result<(Node, QuorumParts), StartError> {
+pub fn open(mut config: ServerConfig, internal_address: Option<String>) -> Result<(Node, QuorumParts), StartError> {
     BrokerConfig::check(&config.settings)?;
-    if let Some(value) = config.settings.get(cordon::KEY) {
-        cordon::check(value, &config.data)?;
+    // Earlier releases ignored this key, so a value that names another directory must not stop the node.
+    if let Some(Err(error)) = config.settings.get(cordon::KEY).map(|value| cordon::check(value, &config.data)) {
+        tracing::warn!(target: "klog::broker", node = config.node_id.get(), "{error}; the broker is not cordoned");
+        config.settings.remove(cordon::KEY);
     }
     let listeners = Listener::read_all(&config)?;
     let token_validators = token_validators(&config.settings, &listeners)?;
