@@ -106,9 +106,9 @@ fn only_the_brokers_own_directory_can_be_cordoned() {
 fn a_restart_applies_a_changed_static_cordon() {
     let sandbox = Sandbox::new();
     let data = sandbox.path("data");
-    for (value, code) in [(data.to_str().unwrap(), 1), ("/elsewhere", 0), ("*", 1), ("", 0)] {
+    for (topic, value, code) in [("a", data.to_str().unwrap(), 1), ("b", "/elsewhere", 0), ("c", "*", 1), ("d", "", 0)] {
         let mut node = Node::open(&data, &["--set", &format!("cordoned.log.dirs={value}")]);
-        assert_eq!(sandbox.run(&format!("topic create t -b {}", node.address())).code, code, "{value}");
+        assert_eq!(sandbox.run(&format!("topic create {topic} -b {}", node.address())).code, code, "{value}");
         node.stop();
     }
 }

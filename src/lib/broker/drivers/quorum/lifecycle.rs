@@ -289,22 +289,25 @@ impl Lifecycle {
         // By then, the session of a process that has exited has expired.
         let mut warn_at = Some(Instant::now() + Duration::from_millis(self.metadata.config().broker_session_ms.saturating_mul(2)));
         loop {
-            match self.controller.control(Command::RegisterBroker(registration.clone())).await {
+            let is_duplicate = match self.controller.control(Command::RegisterBroker(registration.clone())).await {
                 Ok(Reply::Registered(Ok(epoch))) if is_applied() => return BrokerRef { broker: registration.broker, epoch },
-                Ok(Reply::Registered(Err(ControllerError::DuplicateRegistration { .. })))
-                    if warn_at.is_some_and(|at| Instant::now() >= at) =>
-                {
-                    warn_at = None;
-                    let node = registration.broker.get();
-                    let event = "duplicate_node_id";
-                    tracing::warn!(
-                        target: "klog::broker", node, %event,
-                        "the node is not ready: another process is registered as node {node}; stop one of them, or use another --node-id"
-                    );
+                Ok(Reply::Registered(Err(ControllerError::DuplicateRegistration { .. }))) => true,
+                // There is no controller, or the peers name one that has this node's id.
+                Ok(_) | Err(_) => {
+                    let is_referred_to_itself = self.peers.referred().borrow().as_ref().is_some_and(|(id, _)| *id == registration.broker);
+                    is_referred_to_itself && self.quorum.roles.role().leader.is_none()
                 }
-                // There is no controller, or this node's previous process is not known to be dead yet.
-                Ok(_) | Err(_) => tokio::time::sleep(RETRY_BACKOFF).await,
+            };
+            if is_duplicate && warn_at.is_some_and(|at| Instant::now() >= at) {
+                warn_at = None;
+                let node = registration.broker.get();
+                let event = "duplicate_node_id";
+                tracing::warn!(
+                    target: "klog::broker", node, %event,
+                    "the node is not ready: another process is registered as node {node}; stop one of them, or use another --node-id"
+                );
             }
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 
