@@ -171,10 +171,41 @@ pub(super) fn split_context(subject: &str) -> (&str, &str) {
     }
 }
 
+/// A subject as a request or a reference names it. Its canonical name, which `Display` writes, parses to the same value.
+///
+/// An empty name stands for a whole context, or for the global scope.
+#[derive(Clone, Copy)]
+pub(super) struct Subject<'a> {
+    context: &'a str,
+    name: &'a str,
+}
+
+impl<'a> Subject<'a> {
+    /// Parses a subject that is in `context` unless it names its own.
+    pub fn parse(context: &'a str, text: &'a str) -> Subject<'a> {
+        let (mut context, mut name) = if text.starts_with(":.") { split_context(text) } else { (context, text) };
+        // The default context has no prefix in a canonical name, so a prefix that follows `:.:` names the context.
+        while context == DEFAULT_CONTEXT && name.starts_with(":.") {
+            (context, name) = split_context(name);
+        }
+        Subject { context, name }
+    }
+
+    /// Returns the name without the context.
+    pub fn name(self) -> &'a str {
+        self.name
+    }
+}
+
+impl std::fmt::Display for Subject<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.context == DEFAULT_CONTEXT { f.write_str(self.name) } else { write!(f, ":{}:{}", self.context, self.name) }
+    }
+}
+
 /// Returns the canonical name of `subject`, which is in `context` unless it names its own.
 pub(super) fn qualify(context: &str, subject: &str) -> String {
-    let (context, name) = if subject.starts_with(":.") { split_context(subject) } else { (context, subject) };
-    if context == DEFAULT_CONTEXT { name.to_owned() } else { format!(":{context}:{name}") }
+    Subject::parse(context, subject).to_string()
 }
 
 /// Puts `subject` into the context of `parent`, unless it names its own. `:.:` is kept, because a registry's URL can name a context too.

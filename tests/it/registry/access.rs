@@ -104,6 +104,42 @@ fn a_subject_follows_the_acls_of_its_topic() {
 }
 
 #[test]
+fn no_spelling_reference_or_message_reveals_a_hidden_subject() {
+    let sandbox = Sandbox::new();
+    let node = broker_with_acls(&sandbox, &[]);
+    for words in ["user create guest", "acl add all --user guest --topic open --topic money"] {
+        CommandOutput::from_output(&as_admin(&sandbox, &node).args(words.split(' ')).output().unwrap()).assert_success();
+    }
+    let registry = Registry::spawn_with(&mut as_admin(&sandbox, &node), &["--authorize"]);
+    let run = |user: &str, script: &str| {
+        registry.run_with(&[("authorization", &format!("Basic {}", STANDARD.encode(format!("{user}:{PASSWORD}"))))], script);
+    };
+    run(
+        "admin",
+        r#"POST /subjects/:.hr:payroll-value/versions {"schema":["int"]} => {"id":1}
+        POST /subjects/money/versions {"schema":["long"]} => {"id":1}
+        POST /subjects/hr-value/versions {"schema":["int"],"references":[{"name":"m","subject":"money","version":1}]} => {"id":2}
+        POST /subjects/shared/versions {"schema":["string"],"references":[{"name":"h","subject":"hr-value","version":1}]} => {"id":3}
+        GET /subjects/:.::.::.hr:payroll-value/versions/latest => {"subject":":.hr:payroll-value"}"#,
+    );
+    run(
+        "guest",
+        r#"GET /subjects/:.hr:payroll-value/versions/latest => error 40301
+        GET /subjects/:.::.hr:payroll-value/versions/latest => error 40301
+        GET /subjects/:.::.::.hr:payroll-value/versions/latest => error 40301
+        GET /subjects/:.::.::.::.hr:payroll-value/versions/latest/schema => error 40301
+        GET /contexts/.::.::.hr/subjects/payroll-value/versions/latest => error 40301
+        POST /subjects/:.::.::.hr:payroll-value {"schema":["int"]} => error 40301
+        POST /subjects/open-value/versions {"schema":["int"],"references":[{"name":"x","subject":":.::.hr:payroll-value","version":1}]} => error 40301
+        POST /subjects/open-value/versions {"schema":["int"],"references":[{"name":"x","subject":"shared","version":1}]} => error 40301
+        GET /schemas/ids/2 => {"error_code":40301,"message":"not authorized: schema 2 belongs to a subject whose topic you may not describe"}
+        GET /subjects/money/versions/1/referencedby => []
+        DELETE /subjects/money => {"error_code":42206,"message":"~is referenced by a subject whose topic you may not describe;"}
+        POST /compatibility/subjects/shared/versions?verbose=true {"schema":["int"]} => {"messages":["~which depends on a subject"]}"#,
+    );
+}
+
+#[test]
 fn a_registry_that_ignores_acls_warns_at_startup() {
     for (flags, warns) in [(&[][..], true), (&["--registry-authorize"][..], false)] {
         let sandbox = Sandbox::new();

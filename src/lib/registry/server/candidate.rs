@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 use super::error::{ApiError, ApiResult, Code};
 use super::read::{parse, parse_stored};
 use super::record::{Definition, Setting, StoredVersion};
-use super::request::Request;
+use super::request::{HIDDEN_SUBJECT, Request};
 use super::state::State;
 use super::{guid, metadata, settings};
 use crate::registry::model::{SchemaText, Version, qualify, split_context};
@@ -21,6 +21,7 @@ const REASONS_MAX: usize = 100;
 
 pub struct Candidate<'a> {
     state: &'a State,
+    request: &'a Request,
     subject: String,
     config: Value,
     definition: Definition,
@@ -33,8 +34,9 @@ pub struct Candidate<'a> {
 }
 
 impl<'a> Candidate<'a> {
-    pub fn new(state: &'a State, request: &Request, subject: &str, mut text: SchemaText) -> ApiResult<Candidate<'a>> {
+    pub fn new(state: &'a State, request: &'a Request, subject: &str, mut text: SchemaText) -> ApiResult<Candidate<'a>> {
         let (context, config) = (split_context(subject).0, settings::effective(state, Setting::Config, subject));
+        request.require_references(state, subject, &text.references)?;
         for reference in text.references.iter_mut().filter(|reference| reference.version == -1) {
             let latest = state.version(&qualify(context, &reference.subject), Version::Latest, false);
             reference.version = latest.map_err(|error| invalid(error.message))?.version;
@@ -48,7 +50,7 @@ impl<'a> Candidate<'a> {
             return Err(invalid("'metadata' and 'ruleSet' must be objects"));
         }
         let metadata_version = metadata::version(&definition.metadata).map(str::to_owned);
-        Ok(Candidate { state, subject: subject.to_owned(), config, definition, source, metadata_version, parsed })
+        Ok(Candidate { state, request, subject: subject.to_owned(), config, definition, source, metadata_version, parsed })
     }
 
     pub fn parsed(&self) -> ApiResult<&Schema> {
@@ -122,6 +124,7 @@ impl<'a> Candidate<'a> {
             let unchecked =
                 |error: ApiError| error.code.with(format!("{}; to register without a check, set the level to NONE", error.message));
             let (old, new, version) = (parse_stored(self.state, stored).map_err(unchecked)?, self.parsed()?, stored.version);
+            let earlier_count = reasons.len();
             if !level.starts_with("FORWARD") {
                 let found = new.incompatibilities_under(policy, &old);
                 reasons.extend(found.iter().map(|why| format!("the new schema cannot read version {version}: {why}")));
@@ -129,6 +132,11 @@ impl<'a> Candidate<'a> {
             if !level.starts_with("BACKWARD") {
                 let found = old.incompatibilities_under(policy, new);
                 reasons.extend(found.iter().map(|why| format!("version {version} cannot read the new schema: {why}")));
+            }
+            // A reason can quote the fields of a referenced schema.
+            if reasons.len() > earlier_count && !self.may_read_references(stored) {
+                reasons.truncate(earlier_count);
+                reasons.push(format!("the new schema is incompatible with version {version}, which depends on {HIDDEN_SUBJECT}"));
             }
             reasons.truncate(REASONS_MAX);
         }
@@ -166,7 +174,7 @@ impl<'a> Candidate<'a> {
         let (state, version) = (self.state, if let Some(Version::Number(number)) = requested { number } else { self.next_version()? });
         let holder = state.with_id(id).find(|stored| stored.context() == self.context());
         if let Some(other) = holder.filter(|stored| !self.is_identical(stored)) {
-            return Err(Code::NotPermitted.with(format!("id {id} belongs to a different schema in subject '{}'", other.subject)));
+            return Err(Code::NotPermitted.with(format!("id {id} belongs to a different schema in {}", self.request.describe(other))));
         }
         if let Some(other) = state.version(&self.subject, Version::Number(version), true).ok().filter(|stored| stored.id != id) {
             return Err(Code::NotPermitted.with(format!("version {version} of '{}' already has id {}", other.subject, other.id)));
@@ -176,6 +184,10 @@ impl<'a> Candidate<'a> {
             self.definition.text.schema = std::mem::take(&mut self.source);
         }
         Ok(self.into_version(version, id, holder))
+    }
+
+    fn may_read_references(&self, stored: &StoredVersion) -> bool {
+        self.request.require_references(self.state, &stored.subject, &stored.definition.text.references).is_ok()
     }
 
     fn context(&self) -> &str {

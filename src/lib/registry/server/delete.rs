@@ -21,7 +21,7 @@ pub fn subject(state: &State, request: &Request) -> ApiResult<Reply> {
         (true, false) => return Err(Code::SubjectNotSoftDeleted.with(format!("subject '{subject}' {NOT_DELETED}"))),
         (false, true) => return Err(Code::SubjectSoftDeleted.with(format!("subject '{subject}' {ALREADY_DELETED}"))),
     };
-    Reply::after(records(state, &subject, &targets, permanent)?, targets.iter().map(|stored| stored.version).collect::<Value>())
+    Reply::after(records(state, request, &subject, &targets, permanent)?, targets.iter().map(|stored| stored.version).collect::<Value>())
 }
 
 pub fn version(state: &State, request: &Request) -> ApiResult<Reply> {
@@ -31,18 +31,18 @@ pub fn version(state: &State, request: &Request) -> ApiResult<Reply> {
     match (permanent, target.deleted) {
         (true, false) => Err(Code::VersionNotSoftDeleted.with(format!("{name} {NOT_DELETED}"))),
         (false, true) => Err(Code::VersionSoftDeleted.with(format!("{name} {ALREADY_DELETED}"))),
-        _ => Reply::after(records(state, &subject, &[target], permanent)?, target.version),
+        _ => Reply::after(records(state, request, &subject, &[target], permanent)?, target.version),
     }
 }
 
-fn records(state: &State, subject: &str, targets: &[&StoredVersion], permanent: bool) -> ApiResult<Vec<Record>> {
+fn records(state: &State, request: &Request, subject: &str, targets: &[&StoredVersion], permanent: bool) -> ApiResult<Vec<Record>> {
     settings::check_writable(state, subject)?;
     for target in targets {
         // A soft-deleted schema is still served by id, so its references must keep their meaning.
         if let Some(referrer) =
             state.referrers(target, permanent).find(|referrer| !targets.iter().any(|target| std::ptr::eq(*target, *referrer)))
         {
-            let by = format!("version {} of '{}'", referrer.version, referrer.subject);
+            let by = request.describe(referrer);
             let how = if permanent { "permanently delete" } else { "delete" };
             return Err(Code::Referenced.with(format!("version {} of '{subject}' is referenced by {by}; {how} that first", target.version)));
         }

@@ -185,7 +185,7 @@ async fn log_warnings(config: &RegistryServerConfig, store: &Store) {
         Err(_) => return,
     };
     if has_authorizer && !config.authorizes && !config.read_only {
-        let fix = "to apply them, start it with --authorize, or with --registry-authorize inside a broker";
+        let fix = "to apply them, start it with --authorize, or pass --registry-authorize to 'klog serve' or 'klog cluster up'";
         tracing::warn!(target: "klog::registry", "the brokers have ACLs, but every user of the registry can change every subject; {fix}");
     } else if !has_authorizer && config.authorizes {
         tracing::warn!(target: "klog::registry", "the brokers have no authorizer, so every user of the registry is allowed everything");

@@ -11,7 +11,7 @@ use super::auth::{Authenticator, Caller};
 use super::error::{ApiResult, Code};
 use super::lock;
 use crate::client::{AclOperation, ClientError};
-use crate::registry::model::split_context;
+use crate::registry::model::Subject;
 use crate::types::TopicName;
 
 const CACHED_RESOURCES_MAX: usize = 10_000;
@@ -39,8 +39,8 @@ impl Permissions {
     }
 
     /// Checks an operation on a subject, a context or the global scope.
-    pub fn require(&self, operation: AclOperation, scope: &str) -> ApiResult<()> {
-        let Some((operation, resource)) = requirement(operation, split_context(scope).1) else { return Ok(()) };
+    pub fn require(&self, operation: AclOperation, scope: Subject<'_>) -> ApiResult<()> {
+        let Some((operation, resource)) = requirement(operation, scope.name()) else { return Ok(()) };
         let allows = |grants: &Mutex<Grants>| lock(grants).get(&resource).map(|operations| operations.contains(&operation));
         match allows(&self.fetched).or_else(|| allows(self.caller.grants()).filter(|is_allowed| *is_allowed)) {
             Some(true) => return Ok(()),

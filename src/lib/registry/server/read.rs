@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::error::{ApiResult, Code};
 use super::record::StoredVersion;
-use super::request::{Reply, Request};
+use super::request::{HIDDEN_SUBJECT, Reply, Request};
 use super::state::State;
 use crate::client::AclOperation;
 use crate::registry::model::{DEFAULT_CONTEXT, SchemaText, Version, qualify, relative_to, split_context};
@@ -81,7 +81,9 @@ pub fn schema_text(state: &State, request: &Request) -> ApiResult<Reply> {
 pub fn referenced_by(state: &State, request: &Request) -> ApiResult<Reply> {
     let version = request.version()?;
     let target = state.version(&request.subject(state), version, version != Version::Latest)?;
-    request.page(state.referrers(target, false).map(|stored| stored.id).collect::<BTreeSet<_>>())
+    request.page(
+        state.referrers(target, false).filter(|stored| request.may_read(&stored.subject)).map(|stored| stored.id).collect::<BTreeSet<_>>(),
+    )
 }
 
 pub fn latest_with_metadata(state: &State, request: &Request) -> ApiResult<Reply> {
@@ -102,7 +104,8 @@ pub fn versions_of_id(state: &State, request: &Request) -> ApiResult<Reply> {
 }
 
 pub fn ids_of_guid(state: &State, request: &Request) -> ApiResult<Reply> {
-    let ids: BTreeSet<_> = state.with_guid(select(state, request)?.guid).map(|stored| (stored.context(), stored.id)).collect();
+    let readable = state.with_guid(select(state, request)?.guid).filter(|stored| request.may_read(&stored.subject));
+    let ids: BTreeSet<_> = readable.map(|stored| (stored.context(), stored.id)).collect();
     request.page(ids.into_iter().map(|(context, id)| json!({ "context": context, "id": id })))
 }
 
@@ -132,7 +135,7 @@ pub fn parse_stored(state: &State, stored: &StoredVersion) -> ApiResult<Schema> 
 /// Finds the version that the path names.
 fn select<'a>(state: &'a State, request: &Request) -> ApiResult<&'a StoredVersion> {
     let subject = request.subject(state);
-    let (name, holders) = if let Some(guid) = request.path.get("guid") {
+    let (name, holders): (_, Vec<&StoredVersion>) = if let Some(guid) = request.path.get("guid") {
         (guid, guid.parse().into_iter().flat_map(|guid| state.with_guid(guid)).collect())
     } else if let Some(id) = request.path.get("id") {
         (id, id.parse().map(|id| holders_of_id(state, id, &subject)).unwrap_or_default())
@@ -140,11 +143,15 @@ fn select<'a>(state: &'a State, request: &Request) -> ApiResult<&'a StoredVersio
         let (version, deleted) = (request.version()?, request.flag("deleted"));
         // The latest version is a soft-deleted one only if all are.
         let find = |subject: &str| state.version(subject, version, false).or_else(|_| state.version(subject, version, deleted));
-        return state.search_contexts(&subject, &find);
+        let found = state.search_contexts(&subject, &find)?;
+        request.require(AclOperation::Describe, &found.subject)?;
+        return Ok(found);
     };
-    let first: &StoredVersion = holders.first().ok_or_else(|| Code::SchemaNotFound.with(format!("Schema {name} not found")))?;
-    let readable = holders.iter().copied().find(|stored| request.may_read(&stored.subject));
-    readable.map_or_else(|| request.require(AclOperation::Describe, &first.subject).map(|()| first), Ok)
+    if holders.is_empty() {
+        return Err(Code::SchemaNotFound.with(format!("Schema {name} not found")));
+    }
+    let readable = holders.into_iter().find(|stored| request.may_read(&stored.subject));
+    readable.ok_or_else(|| Code::Denied.with(format!("not authorized: schema {name} belongs to {HIDDEN_SUBJECT}")))
 }
 
 /// Returns the versions that have `id` in one context, those of `subject` first.

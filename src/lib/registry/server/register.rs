@@ -70,6 +70,7 @@ pub fn lookup(state: &State, request: &Request) -> ApiResult<Reply> {
         let not_found = || Code::SchemaNotFound.with(format!("Schema not found in subject '{subject}'"));
         candidate.find_in(&versions).ok_or_else(|| candidate.parsed().err().unwrap_or_else(not_found))
     })?;
+    request.require(AclOperation::Describe, &found.subject)?;
     Reply::json(formatted(state, request, found)?)
 }
 

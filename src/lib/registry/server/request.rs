@@ -1,17 +1,19 @@
 //! The input and output of handlers, which are pure functions of the state and a request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::error::{ApiResult, Code};
 use super::permissions::Permissions;
-use super::record::Record;
+use super::record::{Record, StoredVersion};
 use super::state::State;
 use crate::client::AclOperation;
-use crate::registry::model::{DEFAULT_CONTEXT, Version, qualify};
+use crate::registry::model::{DEFAULT_CONTEXT, Reference, Subject, Version, qualify, split_context};
 
 const SUBJECT_BYTES_MAX: usize = 1024;
+/// Replaces a name that the caller did not send and may not list.
+pub const HIDDEN_SUBJECT: &str = "a subject whose topic you may not describe";
 
 /// It may run several times for one request, each time on a newer state.
 pub type Handler = fn(&State, &Request) -> ApiResult<Reply>;
@@ -58,7 +60,8 @@ impl Request {
     /// Puts `subject` into the context of a `/contexts/NAME` path prefix.
     pub fn qualify(&self, subject: &str) -> String {
         let name = self.path.get("context").map_or("", |name| name.trim_matches(':').trim_start_matches('.'));
-        qualify(&format!("{DEFAULT_CONTEXT}{name}"), subject)
+        // The context in the path may contain colons, so the joined name is parsed like any other.
+        qualify(DEFAULT_CONTEXT, &qualify(&format!("{DEFAULT_CONTEXT}{name}"), subject))
     }
 
     /// The subject as given, a context, or empty for the global scope.
@@ -80,16 +83,50 @@ impl Request {
         }
         // An alias has a config of its own.
         let scope = if self.operation == AclOperation::AlterConfigs { self.scope() } else { self.subject(state) };
-        let references = self.body["references"].as_array().into_iter().flatten().filter_map(|reference| reference["subject"].as_str());
         // All checks run, so that one request to the brokers fetches what they lack.
-        let mut checks = vec![self.require(AclOperation::Describe, &self.scope()), self.require(self.operation, &scope)];
-        checks.extend(references.map(|subject| self.require(AclOperation::Describe, subject)));
+        let checks = [self.require(AclOperation::Describe, &self.scope()), self.require(self.operation, &scope)];
         checks.into_iter().collect()
+    }
+
+    /// Fails unless the caller may read the `references` of a schema in `subject`, and all that they reference in turn.
+    pub fn require_references(&self, state: &State, subject: &str, references: &[Reference]) -> ApiResult<()> {
+        if self.permissions.is_none() {
+            return Ok(());
+        }
+        let resolve = |parent: &str, reference: &Reference| (qualify(split_context(parent).0, &reference.subject), reference.version);
+        let mut pending: Vec<(String, i32)> = references.iter().map(|reference| resolve(subject, reference)).collect();
+        let direct: Vec<_> = pending.iter().map(|(target, _)| self.require(AclOperation::Describe, target)).collect();
+        let mut visited = BTreeSet::new();
+        let mut is_readable = true;
+        while let Some((target, number)) = pending.pop() {
+            if !visited.insert((target.clone(), number)) {
+                continue;
+            }
+            is_readable &= self.may_read(&target);
+            let found = match number {
+                -1 => state.version(&target, Version::Latest, false),
+                _ => state.version(&target, Version::Number(number), true),
+            };
+            if let Ok(stored) = found {
+                pending.extend(stored.definition.text.references.iter().map(|reference| resolve(&target, reference)));
+            }
+        }
+        direct.into_iter().collect::<ApiResult<()>>()?;
+        if is_readable { Ok(()) } else { Err(Code::Denied.with(format!("not authorized: the schema depends on {HIDDEN_SUBJECT}"))) }
+    }
+
+    /// Names a version in a message, if the caller may read it.
+    pub fn describe(&self, stored: &StoredVersion) -> String {
+        if self.may_read(&stored.subject) {
+            format!("version {} of '{}'", stored.version, stored.subject)
+        } else {
+            HIDDEN_SUBJECT.to_owned()
+        }
     }
 
     /// Fails unless the caller may apply `operation` to a subject, a context or the global scope.
     pub fn require(&self, operation: AclOperation, scope: &str) -> ApiResult<()> {
-        self.permissions.as_ref().map_or(Ok(()), |permissions| permissions.require(operation, scope))
+        self.permissions.as_ref().map_or(Ok(()), |permissions| permissions.require(operation, Subject::parse(DEFAULT_CONTEXT, scope)))
     }
 
     pub fn may_read(&self, subject: &str) -> bool {
