@@ -61,6 +61,34 @@ fn option_unsupported_by_the_api_version_is_an_error() {
 }
 
 #[test]
+fn no_command_needs_an_old_api_version() {
+    let from = ProxiedNode::start();
+    let to = Node::start();
+    ok(&from.node, &["produce", "t"], b"1\n");
+    let request = ApiVersionsRequest { client_software_name: "a".to_owned(), client_software_version: "1".to_owned() };
+    let mut offer = RawConnection::connect(from.node.address()).unwrap().call(3, &request);
+    for key in &mut offer.api_keys {
+        if key.api_key == ApiKey::OffsetCommit.number() {
+            (key.min_version, key.max_version) = (6, 8);
+        } else if key.api_key == ApiKey::ApiVersions.number() {
+            key.min_version = 3;
+        }
+    }
+    from.mock::<ApiVersionsRequest>(offer);
+    let mirror = || {
+        let (code, message) = run(&format!("mirror {} {}", from.address, to.address()));
+        assert_eq!(code, Some(0), "{message}");
+        message
+    };
+    assert_eq!(mirror().matches("offsets.retention.minutes").count(), 1);
+    let (code, message) = run(&format!("-b {} produce t -X acks=0", from.address));
+    assert_eq!(code, Some(0), "{message}");
+    mirror();
+    let mut consume = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    consume.args(["consume", "t", "-e", "-b", to.address()]).assert().success().stdout("1\n2\n");
+}
+
+#[test]
 fn mirror_skips_configs_unknown_to_the_target() {
     let (from, to) = (ProxiedNode::start(), Node::start());
     let own = |(name, value): (&str, &str)| ResponseConfig {

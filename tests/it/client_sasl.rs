@@ -114,6 +114,33 @@ fn one_token_serves_all_connections_in_every_config_dialect() {
 }
 
 #[test]
+fn every_jaas_option_is_applied_refused_or_reported() {
+    let broker = MockBroker::start();
+    let (url, requests) = provider(&[GOOD]);
+    let endpoint = url.replace("sasl.oauthbearer.token.endpoint.url", "oauth.token.endpoint.uri");
+    let strimzi = format!("{MODULE} oauth.client.id=app oauth.client.secret=s3cret {endpoint}");
+    for option in ["oauth.password.grant.username", "oauth.refresh.token", "oauth.refresh.token.location", "oauth.client.assertion"] {
+        assert!(broker.check(&format!("{strimzi} {option}=s3cret;"), &format!("no {option}, because")).is_empty());
+    }
+    broker.check(&format!("{strimzi};\nsasl.oauthbearer.assertion.file=jwt"), "selects an OAuth grant");
+    let token = broker.home.path().join("token");
+    std::fs::write(&token, "good").unwrap();
+    let shown = broker.check(&format!("{strimzi} oauth.access.token.location='{}' oauth.sasl.extension.pool=p;", token.display()), "");
+    assert_eq!(shown[0], "n,,|auth=Bearer good|pool=p||");
+    assert_eq!(requests.try_iter().count(), 0);
+
+    let jaas = format!("{strimzi} oauth.audience=kafka oauth.read.timeout.seconds=5;").replace('\n', " ");
+    let jaas = &jaas[jaas.find("sasl.jaas.config").unwrap()..];
+    let file = broker.home.path().join("file");
+    std::fs::write(&file, jaas).unwrap();
+    for flags in [["-X", jaas], ["-F", file.to_str().unwrap()]] {
+        let listed = broker.klog().args(["topic", "list", "-X", "security.protocol=SASL_PLAINTEXT"]).args(flags).assert().success();
+        let stderr = String::from_utf8_lossy(&listed.get_output().stderr);
+        assert!(stderr.contains("ignored in sasl.jaas.config: oauth.audience, oauth.read.timeout.seconds\n"), "{stderr}");
+    }
+}
+
+#[test]
 fn token_can_come_from_a_file_or_the_password() {
     let (broker, file) = (MockBroker::start(), tempfile::NamedTempFile::new().unwrap());
     let of_file = format!("{OAUTH}\nsasl.oauthbearer.token.endpoint.url=file://{}", file.path().display());

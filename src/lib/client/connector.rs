@@ -5,7 +5,7 @@
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::libc::{EADDRNOTAVAIL, EAFNOSUPPORT, ECONNREFUSED, ENETUNREACH};
 use nix::sys::socket::{setsockopt, sockopt};
@@ -14,9 +14,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::blocking::run_detached;
-use super::sasl::{CredentialProvider, Credentials};
+use super::sasl::{CredentialProvider, Credentials, RATE_LIMITED};
 use super::socks::SocksProxy;
-use super::{Boxed, ClientConfig, ClientError, ConnectFailure, ConnectOptions, Connection, Diagnostics, security};
+use super::{Boxed, ClientConfig, ClientError, ConnectFailure, ConnectOptions, Connection, Diagnostics, backoff, security};
 
 /// How long an attempt runs alone before the next address or broker is tried in parallel (RFC 8305).
 pub(super) const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
@@ -25,6 +25,9 @@ const DNS_TIMEOUT_MIN: Duration = Duration::from_secs(12);
 /// The idle time before the first TCP keepalive probe. Load balancers silently drop a connection that is idle for a few minutes, and the
 /// next request would then wait for `request.timeout.ms`.
 const KEEPALIVE_IDLE_S: u32 = 60;
+/// The first and the longest wait after a broker has reported its connection rate limit, which it counts per second.
+const RATE_LIMIT_BACKOFF: Duration = Duration::from_millis(500);
+const RATE_LIMIT_BACKOFF_MAX: Duration = Duration::from_secs(4);
 
 /// Opens a client's connections, and holds the state that they share.
 #[derive(Debug, Default)]
@@ -50,8 +53,27 @@ impl Connector {
         &self.credentials.options
     }
 
-    /// Connects to the first IP address of `address` (`host:port`) that responds, and authenticates.
+    /// Connects to the first IP address of `address` (`host:port`) that responds, and authenticates. Waits out a connection rate limit
+    /// for up to `request.timeout.ms`.
     pub fn connect<'a>(&'a self, address: &'a str, config: &'a ClientConfig) -> Boxed<'a, Connection> {
+        Box::pin(async move {
+            let started = Instant::now();
+            let time_limit = config.request_timeout.min(config.api_timeout);
+            let mut attempt = 0;
+            loop {
+                let result = self.connect_once(address, config).await;
+                let is_limited = matches!(&result, Err(ClientError::Disconnected { reason, .. }) if reason == RATE_LIMITED);
+                let wait = backoff(RATE_LIMIT_BACKOFF, RATE_LIMIT_BACKOFF_MAX, attempt);
+                if !is_limited || started.elapsed() + wait >= time_limit {
+                    return result;
+                }
+                attempt += 1;
+                tokio::time::sleep(wait).await;
+            }
+        })
+    }
+
+    fn connect_once<'a>(&'a self, address: &'a str, config: &'a ClientConfig) -> Boxed<'a, Connection> {
         Box::pin(async move {
             let (options, security) = (self.options(), &config.security);
             let get_credentials = || Credentials::get(address, security, &self.credentials);

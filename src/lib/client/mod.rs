@@ -177,7 +177,7 @@ pub use diagnostics::{AuthFailure, CertificateProblem, ConnectFailure, Diagnosti
 pub use error::{ClientError, ConfigError, FailedAttempt};
 pub use internal_topics::{GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, TRANSACTIONS_TOPIC};
 pub use metadata::{BrokerInfo, Cluster, PartitionInfo, TopicInfo, Topics};
-pub use options::{CONNECT_PROPERTIES, ConnectOptions, ConnectProperty, login_module_properties};
+pub use options::{CONNECT_PROPERTIES, ConnectOptions, ConnectProperty, ignored_login_options, login_module_properties};
 pub use producer::{DeliveryReport, NO_TIMESTAMP, NewRecord, Producer, PushError, RecordMetadata, RetryStatus, TopicWriter};
 pub use properties::{PROPERTIES, Property};
 pub use security::{KeyStore, LoginMechanism, OAuthConfig, SecurityConfig, StoreSource, TrustStore, oauth_module_properties};

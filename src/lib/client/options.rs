@@ -1,13 +1,16 @@
 //! The options of a client that say how to reach the brokers, and which programs supply its credentials.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::address_map::AddressMap;
 use super::properties::{boolean, ms, put};
 use super::sasl::{AwsConfig, MSK_IAM, SecretCommand};
+use super::security::{is_oauth_option, unsupported_identity_option};
 use super::socks::SocksProxy;
-use super::{ClientConfig, ConfigError, Diagnostics, LoginMechanism, SecurityConfig, oauth_module_properties};
+use super::{BrokerInfo, ClientConfig, ConfigError, Diagnostics, LoginMechanism, SecurityConfig, oauth_module_properties};
 use crate::access::jaas_options;
+use crate::types::BrokerId;
 
 /// Long enough to unlock a password manager, and shorter than `default.api.timeout.ms`.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,6 +37,8 @@ pub struct ConnectOptions {
     /// Receives the causes of connection failures.
     pub diagnostics: Diagnostics,
     pub(super) address_map: AddressMap,
+    /// Addresses that replace whatever these brokers advertise.
+    pub(crate) pinned: BTreeMap<BrokerId, String>,
     pub(crate) proxy: Option<SocksProxy>,
     pub(super) command: Option<SecretCommand>,
     command_timeout: Option<Duration>,
@@ -160,6 +165,13 @@ impl ConnectOptions {
                 let expected = format!("no {AWS_KEY_OPTION}: put the keys and the role in an AWS profile, and name it in awsProfileName");
                 return Err(ConfigError::BadValue { key: "sasl.jaas.config", value: "…".to_owned(), expected });
             }
+            "sasl.jaas.config" if let Some(option) = unsupported_identity_option(value) => {
+                let expected = format!(
+                    "no {option}, because klog would authenticate as someone else: use only client credentials, or get the token with \
+                     --password-command"
+                );
+                return Err(ConfigError::BadValue { key: "sasl.jaas.config", value: "…".to_owned(), expected });
+            }
             "sasl.jaas.config" if let Some(properties) = login_module_properties(value) => {
                 properties.iter().try_for_each(|(key, value)| self.set(config, key, value))?;
             }
@@ -180,7 +192,17 @@ impl ConnectOptions {
 
     /// Returns only the options that reach the brokers, for a connection on behalf of another user.
     pub(crate) fn without_credentials(&self) -> ConnectOptions {
-        ConnectOptions { address_map: self.address_map.clone(), proxy: self.proxy.clone(), ..ConnectOptions::default() }
+        ConnectOptions {
+            address_map: self.address_map.clone(),
+            pinned: self.pinned.clone(),
+            proxy: self.proxy.clone(),
+            ..ConnectOptions::default()
+        }
+    }
+
+    /// Returns the address of a broker, before `address.map` applies.
+    pub(crate) fn address_of<'a>(&'a self, broker: &'a BrokerInfo) -> &'a str {
+        self.pinned.get(&broker.id).unwrap_or(&broker.address)
     }
 
     fn set_own(&mut self, property: &ConnectProperty, value: &str) -> Result<(), ConfigError> {
@@ -225,4 +247,17 @@ pub fn login_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
         properties.extend(AWS_OPTIONS.map(|(key, option)| (key, options.remove(option).unwrap_or_default())));
     }
     Some(properties)
+}
+
+/// Returns the options in a `sasl.jaas.config` value that have no effect in klog.
+#[doc(hidden)]
+pub fn ignored_login_options(jaas: &str) -> Vec<&str> {
+    let is_expanded = login_module_properties(jaas).is_some();
+    let is_applied = |name: &str| match is_expanded {
+        true => is_oauth_option(name) || AWS_OPTIONS.iter().any(|(_, option)| *option == name),
+        false => ["username", "password", "tokenauth"].contains(&name),
+    };
+    // After a stray quote, a part of a password looks like a name.
+    let is_name = |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte));
+    jaas_options(jaas).unwrap_or_default().into_keys().filter(|name| is_name(name) && !is_applied(name)).collect()
 }

@@ -93,7 +93,8 @@ impl Client {
     }
 
     fn advertised_address(&self, broker: BrokerId) -> Result<String, ClientError> {
-        self.cluster().brokers.get(&broker).map(|info| info.address.clone()).ok_or_else(|| {
+        let options = self.shared.connector.options();
+        self.cluster().brokers.get(&broker).map(|info| options.address_of(info).to_owned()).ok_or_else(|| {
             let source = io::Error::new(io::ErrorKind::NotFound, "the broker is not in the current cluster metadata");
             ClientError::Connect { address: format!("broker {broker}"), source }
         })

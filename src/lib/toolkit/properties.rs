@@ -14,7 +14,7 @@ const VERBATIM: [&str; 3] = ["sasl.username", "sasl.password", "sasl.oauthbearer
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 
 /// One property.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Property {
     /// The line on which the property starts, counted from 1.
     pub line: usize,

@@ -172,7 +172,7 @@ impl ResetPlan {
                  overwrite this reset"
             ));
         }
-        let mut results = admin.commit_group_offsets(group, &commits, retention).await?;
+        let (mut results, _) = admin.commit_group_offsets_preferring(group, &commits, retention).await?;
         results.retain(|(tp, result)| result.is_err() || self.offsets.contains_key(tp));
         Ok(results)
     }

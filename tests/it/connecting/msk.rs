@@ -201,6 +201,42 @@ fn credentials_and_the_region_come_from_the_first_source() {
 }
 
 #[test]
+fn the_region_of_an_aws_host_name_wins() {
+    for (host, variables, expected) in [
+        ("b-1.demo.c2.kafka.eu-west-1.amazonaws.com", "AWS_REGION=us-east-1", "eu-west-1"),
+        ("b-1.demo.c2.kafka.cn-north-1.amazonaws.com.cn", "AWS_REGION=us-east-1", "cn-north-1"),
+        ("b-1.msk-eu-west-1.example.com", "", "eu-west-1"),
+        ("msk-us-gov-east-1-prod.example.com", "", "us-gov-east-1"),
+        ("b-1.msk-eu-west-1.example.com", "AWS_REGION=us-east-1", "us-east-1"),
+        ("kafka-west-1.example.com", "", "ap-south-1"),
+        ("kafka.example.com", "AWS_PROFILE=work", "ca-central-1"),
+    ] {
+        let user = User::new();
+        user.write(".aws/config", "[default]\nregion = ap-south-1\n[profile work]\nregion = ca-central-1\n");
+        let msk = MockMsk::start(0);
+        // The address map sends every host to the mock.
+        user.ok(&format!("{KEYS} {variables} topic list {} -b {host}:9098", msk.flags(&user, IAM)));
+        let accepted = msk.take_accepted();
+        assert!(accepted.contains(&format!("AWS_MSK_IAM ENV {expected} {host} -")), "{host} {variables}: {accepted:?}");
+    }
+}
+
+#[test]
+fn the_connection_rate_limit_is_waited_out() {
+    let user = User::new();
+    let proxy = ProxiedNode::start();
+    let attempts_count = Arc::new(Mutex::new(0));
+    proxy.mock::<SaslHandshakeRequest>(<_>::default());
+    proxy.mock_with(move |_: SaslAuthenticateRequest| {
+        let mut attempts_count = attempts_count.lock().unwrap();
+        *attempts_count += 1;
+        let error_code = if *attempts_count <= 3 { ErrorCode::SaslAuthenticationFailed.code() } else { 0 };
+        Some(SaslAuthenticateResponse { error_code, error_message: Some("[0b6e]: Too many connects".to_owned()), ..<_>::default() })
+    });
+    user.ok(&format!("{KEYS} AWS_REGION=eu-west-1 topic list -b SASL_PLAINTEXT://{} -X sasl.mechanism=AWS_MSK_IAM", proxy.address));
+}
+
+#[test]
 fn failures_name_the_cause_and_the_fix() {
     let msk = MockMsk::start(0);
     let (sso, expired) = ("echo 'Token has expired and refresh failed' >&2; exit 255", print_credentials("OLD", -3600));

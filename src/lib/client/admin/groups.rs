@@ -410,6 +410,23 @@ impl Admin {
         self.client.commit_offsets(group, &Membership::default(), offsets, &TopicIds::new(), retention).await
     }
 
+    /// Like [`Admin::commit_group_offsets`], but leaves out `retention` if the broker offers only versions that cannot carry it. Also
+    /// returns whether it was left out.
+    #[cfg(feature = "console")]
+    pub(crate) async fn commit_group_offsets_preferring(
+        &self,
+        group: &str,
+        offsets: &[(TopicPartition, CommittedOffset)],
+        retention: Option<Duration>,
+    ) -> Result<(ItemResults<TopicPartition, ()>, bool), ClientError> {
+        match self.commit_group_offsets(group, offsets, retention).await {
+            Err(ClientError::Unsupported { .. }) if retention.is_some() => {
+                Ok((self.commit_group_offsets(group, offsets, None).await?, true))
+            }
+            result => Ok((result?, false)),
+        }
+    }
+
     /// Like [`Admin::commit_group_offsets`], for offsets that belong to the topics `ids`. Brokers with OffsetCommit v10 reject those of a
     /// topic that was recreated.
     #[cfg(feature = "console")]

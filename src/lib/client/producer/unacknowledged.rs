@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::client::connection::Connection;
+use crate::client::connection::{Connection, api_versions_request};
 use crate::client::lock;
 use crate::types::BrokerId;
-use crate::wire::api::k18_api_versions::ApiVersionsRequest;
 
 /// How long to wait for brokers to process the requests sent so far.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,9 +30,7 @@ impl UnacknowledgedSends {
     /// A broker handles a connection's requests in order, so a response to one more request shows that it rejected none before.
     pub(super) async fn disconnected_brokers(&self) -> BTreeSet<BrokerId> {
         let connections = lock(&self.connections).clone();
-        let probes = connections.values().map(|connection| async move {
-            connection.receive(connection.submit(0, &ApiVersionsRequest::default(), Vec::new()).await?).await
-        });
+        let probes = connections.values().map(|connection| async move { connection.call(&api_versions_request()).await });
         let _ = tokio::time::timeout(PROBE_TIMEOUT, futures_util::future::join_all(probes)).await;
         let mut brokers = lock(&self.disconnected).clone();
         brokers.extend(connections.iter().filter(|(_, connection)| connection.close_reason().is_some()).map(|(broker, _)| *broker));

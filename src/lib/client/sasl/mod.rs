@@ -28,6 +28,10 @@ use aws::IamSigner;
 
 /// Kafka rejects a re-authentication that follows the previous one sooner.
 const REAUTH_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// Amazon MSK reports its connection rate limit with the error code of a wrong password. Only this text tells them apart.
+const MSK_RATE_LIMIT: &str = "Too many connects";
+/// The reason of the [`ClientError::Disconnected`] that results.
+pub(super) const RATE_LIMITED: &str = "the broker limits the rate of new connections (Too many connects)";
 
 /// An authenticated session that expires.
 #[derive(Debug)]
@@ -222,6 +226,10 @@ impl SaslExchange<'_> {
             return Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned());
         }
         let reason = response.error_message.filter(|text| !text.is_empty()).unwrap_or_else(|| code.to_string());
+        if reason.contains(MSK_RATE_LIMIT) {
+            let address = self.connection.address().to_owned();
+            return Err(ClientError::Disconnected { address, api: "SaslAuthenticate", reason: RATE_LIMITED.to_owned() });
+        }
         Err(self.error(reason, (code == ErrorCode::SaslAuthenticationFailed).then_some(AuthFailure::Credentials)))
     }
 

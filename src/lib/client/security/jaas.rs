@@ -17,12 +17,23 @@ const OAUTH_OPTIONS: [(&str, &[&str]); 7] = [
     ("sasl.password", &["oauth.access.token"]),
 ];
 
-/// Returns the properties that are equivalent to a `sasl.jaas.config` value, if that is an `OAuthBearerLoginModule`.
+/// The prefixes of the options that set a SASL extension, for Kafka and for Strimzi.
+const EXTENSION_PREFIXES: [&str; 2] = ["extension_", "oauth.sasl.extension."];
+/// Strimzi's option for a file that holds the token.
+const TOKEN_FILE_OPTION: &str = "oauth.access.token.location";
+/// The prefixes of Strimzi's options for grants that klog lacks. Without them, the client credentials would give another identity.
+const OTHER_GRANT_PREFIXES: [&str; 3] = ["oauth.password.grant.", "oauth.refresh.token", "oauth.client.assertion"];
+
+/// Returns the properties that are equivalent to a `sasl.jaas.config` value, if that is an `OAuthBearerLoginModule` whose way to
+/// authenticate klog supports.
 ///
 /// Code that merges properties from several sources must substitute these, so that each setting has one name. An empty value unsets a
 /// property.
 pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
     let options = jaas_options(jaas).filter(|options| jaas.contains("OAuthBearerLoginModule") && !options.contains_key("username"))?;
+    if unsupported_identity_option(jaas).is_some() {
+        return None;
+    }
     let mut properties: BTreeMap<&str, String> = OAUTH_OPTIONS
         .iter()
         .filter_map(|(key, names)| Some((*key, names.iter().find_map(|name| options.get(name))?.clone())))
@@ -33,10 +44,32 @@ pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
         let provider = properties.contains_key("sasl.password").then_some("sasl.oauthbearer.token.endpoint.url");
         identity.into_iter().chain(provider).for_each(|key| _ = properties.entry(key).or_default());
     }
-    let extension = |(name, value): (&&str, &String)| Some(format!("{}={value}", name.strip_prefix("extension_")?));
+    // As in Strimzi, a token file takes precedence over a token and over the token endpoint.
+    if let Some(path) = options.get(TOKEN_FILE_OPTION).filter(|path| !path.is_empty()) {
+        properties.insert("sasl.oauthbearer.token.endpoint.url", format!("file:{}", std::path::absolute(path).ok()?.display()));
+    }
+    let extension = |(name, value): (&&str, &String)| Some(format!("{}={value}", extension_name(name)?));
     let extensions: Vec<String> = options.iter().filter_map(extension).collect();
     let extensions = (!extensions.is_empty()).then(|| ("sasl.oauthbearer.extensions", extensions.join(",")));
     Some(properties.into_iter().chain(extensions).chain([("sasl.mechanism", LoginMechanism::OAuthBearer.name().to_owned())]).collect())
+}
+
+/// Returns an option of a `sasl.jaas.config` value that selects the identity in a way that klog cannot apply.
+pub fn unsupported_identity_option(jaas: &str) -> Option<&str> {
+    let is_unsupported = |name: &str, value: &str| match name {
+        "oauth.client.credentials.grant.type" => value != "client_credentials",
+        _ => OTHER_GRANT_PREFIXES.iter().any(|prefix| name.starts_with(prefix)),
+    };
+    jaas_options(jaas)?.into_iter().find(|(name, value)| !value.is_empty() && is_unsupported(name, value)).map(|(name, _)| name)
+}
+
+/// Returns whether [`oauth_module_properties`] applies this option.
+pub fn is_oauth_option(name: &str) -> bool {
+    name == TOKEN_FILE_OPTION || extension_name(name).is_some() || OAUTH_OPTIONS.iter().any(|(_, names)| names.contains(&name))
+}
+
+fn extension_name(option: &str) -> Option<&str> {
+    EXTENSION_PREFIXES.iter().find_map(|prefix| option.strip_prefix(prefix))
 }
 
 impl SecurityConfig {

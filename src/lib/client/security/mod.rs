@@ -11,6 +11,7 @@ mod tls;
 pub(crate) mod trust;
 
 pub use jaas::oauth_module_properties;
+pub(super) use jaas::{is_oauth_option, unsupported_identity_option};
 pub use store::{KeyStore, StoreSource, TrustStore};
 pub(crate) use tls::{CaUsedAsEndEntity, connect_tls, connect_tls_with, tls_config};
 

@@ -9,7 +9,7 @@ mod plan;
 mod progress;
 mod topics;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -107,6 +107,8 @@ pub struct Mirror<'a> {
     unsupported_configs: RefCell<BTreeSet<String>>,
     /// Configs already reported as having a default that retains less in the target.
     lower_defaults: RefCell<BTreeSet<String>>,
+    /// Whether the user was told that the checkpoints can expire.
+    has_reported_expiry: Cell<bool>,
     loops: loops::LoopDetector<'a>,
     reporter: &'a dyn Reporter,
 }
@@ -149,6 +151,7 @@ impl<'a> Mirror<'a> {
             topic_configs: RefCell::default(),
             removed_configs: RefCell::default(),
             had_records: RefCell::default(),
+            has_reported_expiry: Cell::new(false),
             skipped: RefCell::default(),
             active_groups: RefCell::default(),
             untranslated_groups: RefCell::default(),
@@ -543,7 +546,15 @@ impl<'a> Mirror<'a> {
         if offsets.is_empty() {
             return Ok(deleted_topics);
         }
-        for (tp, outcome) in self.from.client.admin().commit_group_offsets(&self.name, &offsets, Some(CHECKPOINT_RETENTION)).await? {
+        let admin = self.from.client.admin();
+        let (outcomes, can_expire) = admin.commit_group_offsets_preferring(&self.name, &offsets, Some(CHECKPOINT_RETENTION)).await?;
+        if can_expire && !self.has_reported_expiry.replace(true) {
+            self.reporter.warn(
+                "the source cannot keep the mirror's progress beyond its offsets.retention.minutes (seven days by default); \
+                 a run after a longer pause may copy records again",
+            );
+        }
+        for (tp, outcome) in outcomes {
             match outcome {
                 Err(error) if is_unknown_topic(&error) => {
                     deleted_topics.insert(tp.topic);

@@ -67,6 +67,13 @@ impl Providers {
         Ok(whole + rest)
     }
 
+    /// Returns the variables in `value` that [`Self::substitute`] replaces, as they are written.
+    pub fn variables(&self, value: &str) -> Vec<String> {
+        let variables = value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
+        let declared = variables.filter(|variable| variable.split_once(':').is_some_and(|(name, _)| self.classes.contains_key(name)));
+        declared.map(|variable| format!("${{{variable}}}")).collect()
+    }
+
     /// Returns whether `value` has a variable whose provider is not declared.
     pub fn has_unknown_provider(&self, value: &str) -> bool {
         let mut names = value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0.split_once(':')?.0));

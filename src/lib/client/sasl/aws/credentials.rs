@@ -24,6 +24,18 @@ const DELEGATING_SETTINGS: [&str; 3] = ["role_arn", "sso_session", "sso_start_ur
 const SESSION_NAME: &str = "klog";
 const NO_SECRET_KEY: &str = "AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not: set both, or neither";
 
+/// A file that AWS's tools share.
+#[derive(Clone, Copy)]
+pub struct SharedFile {
+    /// The environment variable that overrides its path.
+    variable: &'static str,
+    /// Its name in `~/.aws`.
+    name: &'static str,
+}
+
+const CREDENTIALS_FILE: SharedFile = SharedFile { variable: "AWS_SHARED_CREDENTIALS_FILE", name: "credentials" };
+pub const CONFIG_FILE: SharedFile = SharedFile { variable: "AWS_CONFIG_FILE", name: "config" };
+
 /// The keys that sign a request.
 pub struct AwsCredentials {
     pub access_key_id: String,
@@ -62,26 +74,32 @@ impl AwsCredentials {
     }
 
     fn from_file(options: &ConnectOptions) -> Result<Option<AwsCredentials>, ClientError> {
-        let named = Some(options.aws.profile.clone()).filter(|name| !name.is_empty());
-        let profile = named.or_else(|| variable("AWS_PROFILE")).unwrap_or_else(|| "default".to_owned());
-        let read = |variable_name: &str, file_name: &str| {
-            let path = variable(variable_name).or_else(|| Some(format!("{}/.aws/{file_name}", variable("HOME")?))).unwrap_or_default();
-            match text::read(&path) {
-                Ok(text) => Ok((profile_settings(&text, &profile), path)),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok((BTreeMap::new(), path)),
-                Err(error) => {
-                    options.diagnostics.record_auth(&path, Some(AuthFailure::AwsCredentials));
-                    Err(no_token(&path, error))
-                }
-            }
-        };
-        let ((mut keys, path), (config, _)) = (read("AWS_SHARED_CREDENTIALS_FILE", "credentials")?, read("AWS_CONFIG_FILE", "config")?);
+        let (mut keys, path) = read_profile(CREDENTIALS_FILE, options)?;
+        let (config, _) = read_profile(CONFIG_FILE, options)?;
         if DELEGATING_SETTINGS.iter().any(|name| keys.contains_key(*name) || config.contains_key(*name)) {
             return Ok(None);
         }
         let pair = keys.remove("aws_access_key_id").zip(keys.remove("aws_secret_access_key"));
-        let source = format!("the profile '{profile}' in {path}");
+        let source = format!("the profile '{}' in {path}", profile_name(options));
         Ok(pair.map(|(id, secret)| AwsCredentials::new(id, secret, keys.remove("aws_session_token"), source)))
+    }
+}
+
+fn profile_name(options: &ConnectOptions) -> String {
+    let named = Some(options.aws.profile.clone()).filter(|name| !name.is_empty());
+    named.or_else(|| variable("AWS_PROFILE")).unwrap_or_else(|| "default".to_owned())
+}
+
+/// Returns the selected profile's settings in `file`, and the file's path. A missing file has no settings.
+pub fn read_profile(file: SharedFile, options: &ConnectOptions) -> Result<(BTreeMap<String, String>, String), ClientError> {
+    let path = variable(file.variable).or_else(|| Some(format!("{}/.aws/{}", variable("HOME")?, file.name))).unwrap_or_default();
+    match text::read(&path) {
+        Ok(text) => Ok((profile_settings(&text, &profile_name(options)), path)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok((BTreeMap::new(), path)),
+        Err(error) => {
+            options.diagnostics.record_auth(&path, Some(AuthFailure::AwsCredentials));
+            Err(no_token(&path, error))
+        }
     }
 }
 

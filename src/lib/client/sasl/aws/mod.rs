@@ -1,6 +1,7 @@
 //! IAM authentication to Amazon MSK, as the mechanism `AWS_MSK_IAM` or as an OAUTHBEARER token. Both carry a presigned request.
 
 mod credentials;
+mod region;
 mod signature;
 
 use std::sync::Arc;
@@ -18,7 +19,6 @@ use crate::client::{ClientError, ConnectOptions};
 pub const MSK_IAM: &str = "AWS_MSK_IAM";
 const PAYLOAD_VERSION: &str = "2020_10_22";
 const USER_AGENT: &str = concat!("klog/", env!("CARGO_PKG_VERSION"));
-const NO_REGION: &str = "the broker's host name does not contain an AWS region: set sasl.aws.region or AWS_REGION";
 
 /// The `sasl.aws.*` properties. Each is empty if it is not set.
 #[derive(Clone, Debug, Default)]
@@ -54,14 +54,7 @@ impl IamSigner {
     /// Finds the region and the credentials for the broker at `address` (`host:port`).
     pub async fn new(address: &str, options: &ConnectOptions) -> Result<IamSigner, ClientError> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
-        let regions = [
-            (Some(options.aws.region.clone()).filter(|region| !region.is_empty()), "sasl.aws.region"),
-            (variable("AWS_REGION"), "AWS_REGION"),
-            (host.to_ascii_lowercase().rsplit('.').find(|label| is_region(label)).map(str::to_owned), "the host name"),
-            (variable("AWS_DEFAULT_REGION"), "AWS_DEFAULT_REGION"),
-        ];
-        let found = regions.into_iter().find_map(|(region, source)| Some((region?, source)));
-        let (region, region_source) = found.ok_or(ClientError::Usage(NO_REGION))?;
+        let (region, region_source) = region::find(&host, options)?;
         Ok(IamSigner { credentials: AwsCredentials::find(options).await?, host, region, region_source })
     }
 
@@ -93,13 +86,6 @@ impl IamSigner {
         };
         format!("{reason} (credentials from {}, region {region} from {region_source})", credentials.source)
     }
-}
-
-/// Returns whether a DNS label looks like `eu-west-1` or `us-gov-east-1`.
-fn is_region(label: &str) -> bool {
-    let parts: Vec<&str> = label.split('-').collect();
-    let [_, .., direction, number] = parts[..] else { return false };
-    ["north", "south", "east", "west", "central"].iter().any(|word| direction.starts_with(word)) && number.parse::<u8>().is_ok()
 }
 
 fn variable(name: &str) -> Option<String> {
