@@ -14,7 +14,7 @@ use subtle::ConstantTimeEq;
 
 use super::error::{PageError, Result};
 use super::request::{header_text, root_of};
-use super::{Console, ConsoleConfig, PublicUrl, render};
+use super::{Console, ConsoleConfig, PublicUrl, pages, render};
 
 const RESPONSE_HEADERS: [(&str, &str); 7] = [
     (
@@ -94,7 +94,7 @@ impl Guard {
         }
         self.check_source(request)?;
         let path = request.uri().path();
-        if let Some(token) = self.token().filter(|_| path != "/healthz" && !path.starts_with("/assets/")) {
+        if let Some(token) = self.token().filter(|_| !pages::is_static_file(path)) {
             let is_valid = |given: Option<&str>| given.is_some_and(|given| given.as_bytes().ct_eq(token.as_bytes()).into());
             let query = request.uri().query().unwrap_or_default().split('&');
             if query.clone().any(|pair| is_valid(pair.strip_prefix("token="))) {
@@ -106,7 +106,9 @@ impl Guard {
             }
             let [cookies, authorization] = ["cookie", "authorization"].map(|name| header_text(request.headers(), name).unwrap_or_default());
             let has_cookie = cookies.split(';').any(|cookie| is_valid(cookie.trim().strip_prefix(&self.cookie_prefix)));
-            if !has_cookie && !is_valid(authorization.strip_prefix("Bearer ")) {
+            // The scheme is case-insensitive (RFC 9110, section 11.1).
+            let bearer = authorization.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+            if !has_cookie && !is_valid(bearer.map(|(_, given)| given.trim())) {
                 let message = "Open the URL that 'klog console' printed when it started, or enter the token from that URL.";
                 return Err(PageError::new(StatusCode::UNAUTHORIZED, "A valid token is required", message));
             }

@@ -148,7 +148,9 @@ impl Console {
         config.producer.delivery_timeout = OPERATION_TIMEOUT;
         // The bootstrap broker may have stopped since the console started.
         if let Some(client) = self.client.get() {
-            config.bootstrap_servers.extend(client.cluster().brokers.values().map(|broker| broker.address.clone()));
+            config
+                .bootstrap_servers
+                .extend(client.cluster().brokers.values().map(|broker| self.config.options.address_of(broker).to_owned()));
         }
         config
     }

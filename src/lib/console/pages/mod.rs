@@ -113,6 +113,11 @@ pub fn router(console: Arc<Console>) -> Router {
     Router::new().fallback_service(router).layer(guard)
 }
 
+/// Returns whether `path` is served without a token. Any other response may name the brokers, even that for an unknown path.
+pub fn is_static_file(path: &str) -> bool {
+    STATIC_FILES.iter().any(|(known, ..)| *known == path)
+}
+
 /// Returns whether a route's path starts with this segment.
 pub fn is_section(segment: &str) -> bool {
     let mut paths = ROUTES.iter().map(|(_, path, _)| path).chain(STATIC_FILES.iter().map(|(path, ..)| path));
