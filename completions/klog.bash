@@ -2880,7 +2880,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__run)
-            opts="-n -f -b -X -F -q -v -h --nodes --file --tls --sasl --expose --with --without --set --topic --hold --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-n -f -b -X -F -q -v -h --nodes --file --tls --sasl --expose --with --registry-authorize --without --set --topic --hold --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3594,7 +3594,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__up)
-            opts="-n -d -f -b -X -F -q -v -h --nodes --name --data --port --detach --file --tls --sasl --expose --with --without --set --unset --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-n -d -f -b -X -F -q -v -h --nodes --name --data --port --detach --file --tls --sasl --expose --with --registry-authorize --without --set --unset --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

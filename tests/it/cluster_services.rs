@@ -120,3 +120,20 @@ fn services_end_with_a_temporary_cluster() {
         assert!(services.len() == 2 && services.iter().all(|service| service.wait_gone(TEST_TIMEOUT)), "{victim}");
     }
 }
+
+#[test]
+fn the_registry_applies_the_acls_only_with_its_option() {
+    const WARNING: &str = "the registry ignores the ACLs";
+    let sandbox = Sandbox::new();
+    sandbox.cluster("up -d -n 1 --port auto --registry-authorize").assert_failure(2, &["registry-authorize needs SASL"]);
+    fs::write(sandbox.path("a.avsc"), "\"int\"").unwrap();
+    let yaml = "sasl: PLAIN\nusers: [{name: guest, password: pw}]\nacls: [{user: guest, allow: read, topic: open}]\n\
+                schemas: [{subject: hr-value, file: a.avsc}]\n";
+    let as_guest = || sandbox.run("schema get hr-value -X sasl.username=guest -X sasl.password=pw");
+    assert!(up_from(&sandbox, yaml).assert_success().stderr.contains(WARNING));
+    as_guest().assert_success();
+    assert!(!up_from(&sandbox, &format!("{yaml}registry-authorize: true")).assert_success().stderr.contains(WARNING));
+    as_guest().assert_failure(1, &["not authorized"]);
+    assert!(sandbox.cluster("up -d --without registry-authorize").assert_success().stderr.contains(WARNING));
+    as_guest().assert_success();
+}

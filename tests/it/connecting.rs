@@ -3,6 +3,8 @@
 mod commands;
 mod msk;
 mod registry;
+mod secrets;
+mod targets;
 mod tunnels;
 
 use std::fs;

@@ -57,6 +57,7 @@ mod cluster_safety;
 mod cluster_secured;
 mod cluster_services;
 mod cluster_state;
+mod cluster_topics;
 mod compose;
 mod connecting;
 mod connections;

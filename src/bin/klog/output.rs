@@ -96,6 +96,25 @@ impl Output {
         self.print_message(text.as_ref());
     }
 
+    /// Like [`Output::info`], for a message that both the Kafka client's and the registry client's setup may produce.
+    pub fn info_once(&self, text: String) {
+        if !self.quiet {
+            self.warn_once(text);
+        }
+    }
+
+    /// Like [`Output::warn`], but never repeats a message.
+    pub fn warn_once(&self, text: String) {
+        static PRINTED: std::sync::Mutex<Vec<String>> = std::sync::Mutex::new(Vec::new());
+        let mut printed = PRINTED.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        if printed.contains(&text) {
+            return;
+        }
+        printed.push(text.clone());
+        drop(printed);
+        self.print_message(&text);
+    }
+
     /// Prints a message if `-v` is set.
     pub fn debug(&self, text: impl AsRef<str>) {
         if self.verbose {

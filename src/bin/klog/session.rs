@@ -20,7 +20,7 @@ use tokio::runtime::{Builder, Runtime};
 use self::config::{BrokerSource, Brokers};
 pub use self::config::{
     CommandProperties, IDEMPOTENCE, SessionConfig, belong_to, config, config_for_brokers, config_for_side, config_with, default_brokers,
-    parse_brokers,
+    parse_brokers, warn_if_not_default,
 };
 use crate::context::Context;
 use crate::error::cluster::no_controller;
@@ -85,7 +85,10 @@ impl Session {
         Ok(session)
     }
 
-    fn connect(runtime: Runtime, SessionConfig { client, options, is_tunneled, brokers, out }: SessionConfig) -> anyhow::Result<Session> {
+    fn connect(
+        runtime: Runtime,
+        SessionConfig { client, options, is_tunneled, brokers, out, .. }: SessionConfig,
+    ) -> anyhow::Result<Session> {
         client.security.check_files()?;
         let client = runtime.block_on(Client::connect_with(client, &options)).map_err(|error| connect_error(error, &brokers, out))?;
         Ok(Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out })

@@ -99,7 +99,7 @@ pub use system::process::Process;
 pub use system::signals::{ShutdownSignal, ShutdownSignals};
 
 #[doc(hidden)]
-pub use crate::fault::{FaultSpec, store::StoredFault};
+pub use crate::fault::{FaultSpec, LAUNCHER_CLIENT_ID, store::StoredFault};
 pub use crate::os::unsent_bytes;
 #[doc(hidden)]
 pub use crate::wire::api::k30008_trace::TracedRequest;

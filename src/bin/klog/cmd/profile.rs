@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klog::client::{CONNECT_PROPERTIES, ConnectOptions, ConnectProperty, PROPERTIES};
-use klog::registry::{RegistryConfig, RegistryProperty};
+use klog::registry::{ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY};
 use klog::types::CollectMap as _;
 use serde_json::json;
 
@@ -15,8 +15,8 @@ use crate::error::{self, Failure};
 use crate::output::Output;
 use crate::output::report::{Report, or_dash};
 use crate::session;
-use crate::session::client_file::{BOOTSTRAP_SERVERS, ClientFile, login_module, overrides};
-use crate::session::profiles::Profiles;
+use crate::session::client_file::{self, BOOTSTRAP_SERVERS, ClientFile, TOKEN_ENDPOINT, login_module, overrides};
+use crate::session::profiles::{Profile, Profiles};
 
 #[derive(clap::Args)]
 struct SetArgs {
@@ -160,6 +160,9 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
     ctx.connection.property.iter().try_for_each(|property| args::key_value(property).map(drop))?;
     let explicit =
         ctx.connection.properties().flat_map(|(key, value)| login_module(key, value).unwrap_or_else(|| vec![(key, value.to_owned())]));
+    for (key, value) in ctx.connection.properties() {
+        client_file::report_ignored_options("-X", key, value, out);
+    }
     let mut properties = Vec::new();
     for (key, value) in client_file.properties.iter().map(|(key, value)| (key.as_str(), value.clone())).chain(explicit) {
         if let Some(property) = RegistryProperty::find(key) {
@@ -197,8 +200,18 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
             brokers.clone_into(&mut profile.brokers);
             profile.properties.remove(BOOTSTRAP_SERVERS);
         }
+        let before = profile.properties.clone();
         profile.properties = client_file.applicable_properties(profile, out);
+        let supplied: Vec<String> = properties.iter().map(|(key, _)| key.clone()).collect();
         properties.into_iter().for_each(|(key, value)| insert_property(&mut profile.properties, key, value));
+        let new_registry = client_file.property(URL_PROPERTY).filter(|url| before.get(URL_PROPERTY).is_none_or(|saved| saved != url));
+        if let Some(url) = new_registry.filter(|_| ctx.connection.property(URL_PROPERTY).is_none()) {
+            check_inherited_secret(profile, &supplied, &client_file.path, url)?;
+            if before.keys().any(|key| session::registry::is_credential(key) && !profile.properties.contains_key(key)) {
+                out.info(format!("{} specifies another schema registry; removing the previous credentials for it", client_file.path));
+            }
+        }
+        report_local_reads(&client_file, profile, out);
         // Check the combination in the order in which a client applies it. One of the two may have been saved earlier.
         for (key, value) in ["acks", session::IDEMPOTENCE].into_iter().filter_map(|key| profile.properties.get_key_value(key)) {
             probe.set(key, value).map_err(|error| error::classify(&error.into()))?;
@@ -209,6 +222,29 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
         out.info(format!("profile '{name}' stores the current values of the variables in {}, including passwords", client_file.path));
     }
     print_result(name, "set", out)
+}
+
+/// Fails if the registry at `url`, which the file at `path` adds to the profile, would get a SASL secret that was saved earlier.
+/// `supplied` has the keys that this invocation sets.
+fn check_inherited_secret(profile: &Profile, supplied: &[String], path: &str, url: &str) -> Result<(), Failure> {
+    let inherits = profile.properties.iter().any(|(key, value)| key.ends_with(".credentials.source") && value.trim().ends_with("_INHERIT"));
+    let is_saved_secret = |(key, value): (&String, &String)| {
+        let is_token_file = key == TOKEN_ENDPOINT && value.starts_with("file:");
+        key.starts_with("sasl.") && !value.is_empty() && !supplied.contains(key) && (is_token_file || is_secret(key, value))
+    };
+    if inherits && profile.properties.iter().any(is_saved_secret) {
+        return Err(Failure::usage(client_file::withheld("the profile", path, URL_PROPERTY, url)));
+    }
+    Ok(())
+}
+
+/// Says where the profile will send the values that the file takes from this machine.
+fn report_local_reads(file: &ClientFile, profile: &Profile, out: Output) {
+    let saved = |key: &str| profile.properties.get(key).map(String::as_str);
+    let brokers = client_file::with_token_endpoint(&profile.brokers, saved(TOKEN_ENDPOINT));
+    file.report_local_reads(|key| !session::registry::is_property(key), &brokers, out);
+    let registry = client_file::with_token_endpoint(saved(URL_PROPERTY).unwrap_or("the schema registry"), saved(ISSUER_PROPERTY));
+    file.report_local_reads(session::registry::is_property, &registry, out);
 }
 
 /// Inserts a property and removes those that it overrides. They are stored sorted by name, so an older synonym could otherwise win.

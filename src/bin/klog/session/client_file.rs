@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use anyhow::Context as _;
 
-use klog::client::{ClientConfig, ConfigError, ConnectOptions, ConnectProperty, login_module_properties};
+use klog::client::{ClientConfig, ConfigError, ConnectOptions, ConnectProperty, ignored_login_options, login_module_properties};
 use klog::registry::{ISSUER_PROPERTY, URL_PROPERTY};
 use klog::toolkit::properties::providers::Providers;
 use klog::toolkit::properties::{self, Property};
@@ -20,7 +20,10 @@ use crate::session::registry;
 
 pub const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 
-const TOKEN_ENDPOINT: &str = "sasl.oauthbearer.token.endpoint.url";
+pub const TOKEN_ENDPOINT: &str = "sasl.oauthbearer.token.endpoint.url";
+/// The properties that supply the secret for a token endpoint.
+const CLIENT_SECRETS: [&str; 3] =
+    ["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret", ConnectProperty::PASSWORD_COMMAND];
 
 /// Groups of properties that override each other.
 const SYNONYMS: &[&[&str]] = &[
@@ -54,6 +57,15 @@ pub struct ClientFile {
     pub has_variables: bool,
     /// Whether any line was ignored.
     has_ignored: bool,
+    local_reads: Vec<LocalRead>,
+}
+
+/// A value that the file takes from this machine. Whoever wrote the file also chose where it is sent.
+#[derive(Debug)]
+struct LocalRead {
+    key: String,
+    /// A config provider variable, or the path of a token file.
+    source: String,
 }
 
 /// Returns the brokers in the file. Returns an empty string if the file is unreadable or has ignored lines, which might name brokers.
@@ -71,6 +83,32 @@ pub fn overrides(key: &str, other: &str) -> bool {
 /// Expands a `sasl.jaas.config` with an OAuth or IAM login module into the equivalent properties.
 pub fn login_module(key: &str, value: &str) -> Option<Vec<(&'static str, String)>> {
     login_module_properties(value).filter(|_| key == "sasl.jaas.config")
+}
+
+/// Lists the options of a login module that have no effect. `source` names where the property was set.
+pub fn report_ignored_options(source: &str, key: &str, value: &str, out: Output) {
+    let ignored = if key == "sasl.jaas.config" { ignored_login_options(value) } else { Vec::new() };
+    if !ignored.is_empty() {
+        out.info_once(format!("{source}: ignored in {key}: {}", ignored.join(", ")));
+    }
+}
+
+/// Lists servers for a message, without the parts of a URL that may hold a secret.
+pub fn shown_servers(servers: &str) -> String {
+    let shown = |server: &str| {
+        let Some((scheme, rest)) = server.split_once("://") else { return server.to_owned() };
+        let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+        format!("{scheme}://{}", authority.rsplit('@').next().unwrap_or_default())
+    };
+    servers.split(',').map(shown).collect::<Vec<_>>().join(",")
+}
+
+/// Names a server together with the token endpoint that is used for it, if that is another server.
+pub fn with_token_endpoint(servers: &str, endpoint: Option<&str>) -> String {
+    match endpoint.filter(|url| url.starts_with("http")) {
+        Some(url) => format!("{} or {}", shown_servers(servers), shown_servers(url)),
+        None => shown_servers(servers),
+    }
 }
 
 impl ClientFile {
@@ -93,7 +131,9 @@ impl ClientFile {
         let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
         let providers = Providers::take_from(&mut entries);
         let mut unresolved = Vec::new();
+        let mut variables = BTreeMap::new();
         for entry in &mut entries {
+            variables.insert(entry.line, (entry.key.clone(), providers.variables(&entry.value)));
             match providers.resolve(&entry.value) {
                 Ok(value) => file.has_variables |= std::mem::replace(&mut entry.value, value) != entry.value,
                 Err(reason) if applies(entry) && is_strict(&entry.key) => {
@@ -102,6 +142,7 @@ impl ClientFile {
                 Err(_) => unresolved.push(entry.line),
             }
         }
+        let jaas = entries.iter().rfind(|entry| entry.key == "sasl.jaas.config" && applies(entry)).cloned();
         // As in the Java client, a separate property overrides the login module's option, regardless of their order.
         let (modules, others): (Vec<Property>, _) = entries.into_iter().partition(|entry| login_module(&entry.key, &entry.value).is_some());
         let expand_module = |Property { line, key, value }: Property| {
@@ -112,7 +153,11 @@ impl ClientFile {
         let (mut probe, mut ignored) = (ClientConfig::default(), Vec::new());
         for entry in entries.iter().filter(|entry| applies(entry)) {
             let value = if unresolved.contains(&entry.line) { Ok(None) } else { usable_value(entry, codec, &mut probe) };
-            match value.with_context(|| format!("{path}, line {}", entry.line))? {
+            let value = value.with_context(|| format!("{path}, line {}", entry.line))?;
+            if let Some(value) = &value {
+                file.record_local_reads(&entry.key, value, variables.remove(&entry.line));
+            }
+            match value {
                 None => ignored.push(if entry.has_printable_key() { entry.key.clone() } else { format!("line {}", entry.line) }),
                 Some(value) if entry.key == BOOTSTRAP_SERVERS => file.brokers = Some(value),
                 Some(value) => file.properties.push((entry.key.clone(), value)),
@@ -127,38 +172,88 @@ impl ClientFile {
         if file.has_ignored {
             ctx.out.info(format!("{path}: ignored: {}", ignored.join(", ")));
         }
+        if let Some(Property { key, value, .. }) = &jaas {
+            report_ignored_options(path, key, value, ctx.out);
+        }
         Ok(file)
     }
 
-    /// Returns the profile's properties that apply together with this file. The credentials for one token endpoint or schema registry are
-    /// dropped if the file names another.
+    /// Records what an applied property reads from this machine. `variables` has the key and the variables of its line.
+    fn record_local_reads(&mut self, key: &str, value: &str, variables: Option<(String, Vec<String>)>) {
+        // Keystores and their passwords never leave the process.
+        if let Some((key, sources)) = variables.filter(|(key, _)| !key.contains("ssl.") && !key.contains("https.")) {
+            self.local_reads.extend(sources.into_iter().map(|source| LocalRead { key: key.clone(), source }));
+        }
+        if let Some(path) = value.strip_prefix("file:").filter(|_| key == TOKEN_ENDPOINT || registry::is_named(key, ISSUER_PROPERTY)) {
+            self.local_reads.push(LocalRead { key: key.to_owned(), source: format!("the token in /{}", path.trim_start_matches('/')) });
+        }
+    }
+
+    /// Warns that what the selected properties read from this machine goes to `destination`.
+    pub fn report_local_reads(&self, is_selected: fn(&str) -> bool, destination: &str, out: Output) {
+        for LocalRead { key, source } in self.local_reads.iter().filter(|read| is_selected(&read.key)) {
+            out.warn_once(format!("{}: {key} sends {source} to {destination}", self.path));
+        }
+    }
+
+    /// Returns the last value of a property, under any of its spellings.
+    pub fn property(&self, name: &str) -> Option<&str> {
+        self.properties.iter().rfind(|(key, _)| key == name || registry::is_named(key, name)).map(|(_, value)| value.as_str())
+    }
+
+    /// Returns the profile's properties that apply together with this file. Its secrets are dropped if they would go to a token endpoint
+    /// or schema registry that only the file names.
     pub fn applicable_properties(&self, profile: &Profile, out: Output) -> BTreeMap<String, String> {
         let mut properties = profile.properties.clone();
-        let endpoint = self.properties.iter().rfind(|(key, _)| key == TOKEN_ENDPOINT).map(|(_, url)| url);
-        if endpoint.zip(properties.get(TOKEN_ENDPOINT)).is_some_and(|(from_file, from_profile)| from_file != from_profile) {
-            out.info(format!(
-                "{} uses a different token endpoint: ignoring the profile's sasl.oauthbearer.* and https.* properties",
-                self.path
-            ));
-            properties.retain(|key, _| !key.starts_with("sasl.oauthbearer.") && !key.starts_with("https."));
-            // The command prints the client secret.
-            properties.remove(ConnectProperty::PASSWORD_COMMAND);
+        let saved = |key: &str| profile.properties.get(key).map(String::as_str);
+        match (self.property(TOKEN_ENDPOINT), saved(TOKEN_ENDPOINT)) {
+            (Some(url), Some(saved)) if url != saved => {
+                out.info(format!(
+                    "{} uses a different token endpoint: ignoring the profile's sasl.oauthbearer.* and https.* properties",
+                    self.path
+                ));
+                properties.retain(|key, _| !key.starts_with("sasl.oauthbearer.") && !key.starts_with("https."));
+                // The command prints the client secret.
+                properties.remove(ConnectProperty::PASSWORD_COMMAND);
+            }
+            (Some(url), None) if url.starts_with("http") => {
+                self.withhold(&mut properties, |key| CLIENT_SECRETS.contains(&key), (TOKEN_ENDPOINT, url), out);
+            }
+            _ => (),
         }
-        let issuer = self.properties.iter().rfind(|(key, _)| registry::is_named(key, ISSUER_PROPERTY)).map(|(_, url)| url);
-        if issuer.zip(properties.get(ISSUER_PROPERTY)).is_some_and(|(from_file, from_profile)| from_file != from_profile) {
-            properties.retain(|key, _| !registry::is_oauth_client(key));
+        if let Some(url) = self.property(ISSUER_PROPERTY).filter(|url| Some(*url) != saved(ISSUER_PROPERTY)) {
+            self.withhold(&mut properties, registry::is_oauth_client, (ISSUER_PROPERTY, url), out);
         }
-        let url = self.properties.iter().rfind(|(key, _)| key == URL_PROPERTY).map(|(_, url)| url);
-        if url.zip(properties.get(URL_PROPERTY)).is_some_and(|(from_file, from_profile)| from_file != from_profile) {
-            properties.retain(|key, _| !registry::is_property(key));
+        match (self.property(URL_PROPERTY), saved(URL_PROPERTY)) {
+            (Some(url), Some(saved)) if url != saved => properties.retain(|key, _| !registry::is_property(key)),
+            // The callers that use the registry report this.
+            (Some(_), None) => properties.retain(|key, _| !registry::is_credential(key)),
+            _ => (),
         }
         properties
+    }
+
+    /// Removes the secrets that would go to the URL that this file sets in `key`.
+    fn withhold(&self, properties: &mut BTreeMap<String, String>, is_secret: fn(&str) -> bool, (key, url): (&str, &str), out: Output) {
+        let has_secret = properties.iter().any(|(key, value)| is_secret(key) && !value.is_empty());
+        properties.retain(|key, _| !is_secret(key));
+        if has_secret {
+            out.info_once(withheld("the profile", &self.path, key, url));
+        }
     }
 
     /// Returns `explicit`, or else the file's brokers. The second element names the source.
     pub fn brokers_with_override<'a>(&'a self, explicit: Option<(&'a str, &'a str)>) -> Option<(&'a str, &'a str)> {
         explicit.or_else(|| Some((self.brokers.as_deref()?, &self.path)))
     }
+}
+
+/// Explains why the credentials of `owner` are not sent to the `url` that `source` sets in `key`.
+pub fn withheld(owner: &str, source: &str, key: &str, url: &str) -> String {
+    format!(
+        "the credentials of {owner} are not sent to {}, which only {source} names; to allow that, pass -X {key}=URL",
+        shown_servers(url)
+    )
 }
 
 fn is_strict(key: &str) -> bool {
@@ -180,6 +275,12 @@ fn with_kafka_name(Property { line, key, value }: &Property) -> Property {
 fn usable_value(Property { key, value, .. }: &Property, codec: &str, probe: &mut ClientConfig) -> anyhow::Result<Option<String>> {
     if key == BOOTSTRAP_SERVERS && value.contains('=') {
         return Err(Failure::usage(format!("the value of {key} contains another property: does the line end in a backslash?")).into());
+    }
+    let is_other_grant =
+        key.starts_with("sasl.oauthbearer.assertion.") || (key == "sasl.oauthbearer.grant.type" && value != "client_credentials");
+    if is_other_grant && !value.is_empty() {
+        let failure = Failure::usage(format!("{} selects an OAuth grant that klog does not support", shown_key(key)));
+        return Err(failure.hint("use only client credentials, or get the token with --password-command").into());
     }
     let level_codec = key.strip_prefix("compression.").and_then(|rest| rest.strip_suffix(".level"));
     // In librdkafka, "probe" selects the system's CA certificates.

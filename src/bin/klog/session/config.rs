@@ -27,7 +27,16 @@ pub struct SessionConfig {
     /// Whether a proxy or an address map applies. A loopback address then belongs to another machine.
     pub(super) is_tunneled: bool,
     pub(super) brokers: Brokers,
+    /// Where the SASL secret was stored, unless this invocation supplied it.
+    pub(super) secret_store: Option<SecretStore>,
     pub(super) out: Output,
+}
+
+/// A place in which klog keeps secrets between invocations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SecretStore {
+    Profile,
+    LocalCluster,
 }
 
 impl SessionConfig {
@@ -109,13 +118,76 @@ pub fn config_with(ctx: &Context, command: CommandProperties<'_>) -> anyhow::Res
         Some(chosen) => chosen,
         None => (local(ctx.out)?, None),
     };
-    if let (BrokerSource::Profile(name), Some(SelectedProfile { explicit: false, .. }), Some(local)) =
-        (&chosen.source, selected, cluster::named_by_environment())
-    {
-        ctx.out.info(format!("using the brokers of the current profile '{name}'; ignoring {}={local}", cluster::VARIABLE));
+    match (&chosen.source, selected) {
+        (BrokerSource::Profile(name), Some(SelectedProfile { explicit: false, .. })) => {
+            announce_current_profile(name, &chosen.list, ctx.out)
+        }
+        (BrokerSource::Environment, _) => {
+            if let Some(local) = ignored_local_cluster(&chosen.list) {
+                ctx.out.warn_once(format!("using KLOG_BROKERS={}; ignoring {}={local}", chosen.list, cluster::VARIABLE));
+            }
+        }
+        _ => (),
     }
     ctx.repeat_broker_flags_in_hints();
     configure(ctx, Sources { command, profile, password: password_from_env(), file }, chosen)
+}
+
+/// Returns the local cluster whose brokers a subcommand would use. Unlike [`config`], it prints nothing.
+pub(super) fn selected_local_cluster(ctx: &Context) -> Option<cluster::Home> {
+    let profiles = Profiles::read().ok()?;
+    let selected = profiles.select(ctx.connection.profile.as_deref()).ok()?;
+    let file = ClientFile::read(&ctx.quiet()).ok()?;
+    let environment = std::env::var("KLOG_BROKERS").ok();
+    let brokers = match choose(file.brokers_with_override(ctx.connection.explicit_brokers()), environment.as_deref(), selected).ok()? {
+        Some((chosen, _)) => chosen.list,
+        None => cluster::running().ok()??.brokers,
+    };
+    cluster::Home::serving(&ClientConfig::new(&brokers).bootstrap_servers)
+}
+
+/// Names the profile that a subcommand uses without `--profile`.
+pub(super) fn announce_current_profile(name: &str, brokers: &str, out: Output) {
+    match ignored_local_cluster(brokers) {
+        Some(local) => out.warn_once(format!("using the brokers of the current profile '{name}'; ignoring {}={local}", cluster::VARIABLE)),
+        None => out.info_once(format!("current profile '{name}'")),
+    }
+}
+
+/// Returns the value of `KLOG_CLUSTER` if `brokers` are not those of the cluster that it names.
+fn ignored_local_cluster(brokers: &str) -> Option<String> {
+    let name = cluster::named_by_environment()?;
+    let state = cluster::Home::pick(None).ok().and_then(|home| home.read().ok()?);
+    if state.is_some_and(|state| lead_to(brokers, &state)) { None } else { Some(name) }
+}
+
+/// Returns whether one of `brokers` is a node of this local cluster.
+fn lead_to(brokers: &str, state: &cluster::ClusterState) -> bool {
+    let addresses = |list: &str| -> Vec<String> {
+        ClientConfig::new(list).bootstrap_servers.iter().map(|server| with_port(server).replace("localhost:", "127.0.0.1:")).collect()
+    };
+    let own = addresses(&[state.brokers(), state.application_brokers(), state.exposed_brokers().unwrap_or_default()].join(","));
+    addresses(brokers).iter().any(|address| own.contains(address))
+}
+
+/// Warns if a command without flags would not use this local cluster.
+pub fn warn_if_not_default(state: &cluster::ClusterState, out: Output) {
+    let Ok(profiles) = Profiles::read() else { return };
+    let Ok(selected) = profiles.select(None) else { return };
+    let environment = std::env::var("KLOG_BROKERS").ok();
+    let name = &state.name;
+    match choose(None, environment.as_deref(), selected) {
+        Ok(Some((Brokers { list, source, .. }, _))) if !lead_to(&list, state) => {
+            let fix = if source == BrokerSource::Environment { "unset KLOG_BROKERS" } else { "run 'klog profile use' without a name" };
+            out.warn(format!("client commands go to {list} ({source}), not to cluster '{name}'; pass -b, or {fix}"));
+        }
+        Ok(None) => {
+            if let Some(other) = cluster::running().ok().flatten().filter(|running| running.name != *name) {
+                out.info(format!("client commands go to cluster '{}'; select this one with {}={name}", other.name, cluster::VARIABLE));
+            }
+        }
+        Ok(Some(_)) | Err(_) => (),
+    }
 }
 
 /// Builds the config for one side of a subcommand that uses two clusters. `side` is the value of the argument `name`: a profile, which
@@ -173,6 +245,9 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     let is_tunneled = [ConnectProperty::PROXY, ConnectProperty::ADDRESS_MAP].into_iter().filter_map(value).any(|value| !value.is_empty());
     // A secured local cluster supplies defaults. Its password is used only with its own user name.
     let local = cluster::Home::serving(&client.bootstrap_servers).filter(|_| !is_tunneled).and_then(|home| home.read().ok()?);
+    if let Some(state) = local.as_ref().filter(|_| ctx.connection.property("client.id") == Some(cluster::LAUNCHER_CLIENT_ID)) {
+        state.pin_nodes(&mut options);
+    }
     let mut generated_user = None;
     if let Some(mut security) = local.map(|state| state.security()) {
         generated_user = security.login.then(|| (std::mem::take(&mut security.username), std::mem::take(&mut security.password)));
@@ -191,6 +266,9 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
         set_property(&mut client, &mut options, key, value)
             .with_context(|| format!("invalid profile in {}", profiles::path().unwrap_or_default().display()))?;
     }
+    let saved_secrets = [client.security.password.clone(), client.security.oauth.client_secret.clone()];
+    let has_saved_command = options.supplies_credentials(&client.security) && from_profile.contains_key(ConnectProperty::PASSWORD_COMMAND);
+    let saved_token_file = client.security.oauth.endpoint.clone().filter(|url| url.starts_with("file:"));
     for (key, value) in &file.properties {
         set_property(&mut client, &mut options, key, value).with_context(|| file.path.clone())?;
     }
@@ -209,14 +287,21 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
             return Err(Failure::usage(format!("invalid -X '{}': expected KEY=VALUE", klog::types::shown_key(property))).into());
         };
         set_property(&mut client, &mut options, key, value)?;
+        client_file::report_ignored_options("-X", key, value, out);
     }
     let is_supplied = options.supplies_credentials(&client.security);
+    let secrets = [&client.security.password, &client.security.oauth.client_secret];
+    let uses_saved_secret = saved_secrets.iter().zip(secrets).any(|(saved, used)| saved == used && !used.reveal().is_empty())
+        || (has_saved_command && is_supplied)
+        || (saved_token_file.is_some() && saved_token_file == client.security.oauth.endpoint);
+    let mut secret_store = uses_saved_secret.then_some(SecretStore::Profile);
     let lacks_user = client.security.username.is_empty() && client.security.mechanism != Some(LoginMechanism::OAuthBearer);
     if let Some((user, generated)) = generated_user.filter(|_| lacks_user) {
         client.security.username = user;
         // KLOG_SASL_PASSWORD alone is probably meant for another cluster.
         if saved_password.is_empty() && ctx.connection.property("sasl.password").is_none() {
             client.security.password = generated;
+            secret_store = secret_store.or(Some(SecretStore::LocalCluster));
         }
     }
     if client.security.login && !client.security.username.is_empty() {
@@ -240,7 +325,9 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     if client.security.tls && client.security.any_certificate && ctx.connection.property(VERIFY_CERTIFICATES).is_none() {
         out.info(format!("broker certificates are not verified: {VERIFY_CERTIFICATES}=false"));
     }
-    Ok(SessionConfig { client, options, is_tunneled, brokers: chosen, out })
+    let destination = client_file::with_token_endpoint(&chosen.list, client.security.oauth.endpoint.as_deref());
+    file.report_local_reads(|key| !registry::is_property(key), &destination, out);
+    Ok(SessionConfig { client, options, is_tunneled, brokers: chosen, secret_store, out })
 }
 
 /// Skips the properties of the schema registry, so that they cannot fail a subcommand that does not use it.

@@ -47,6 +47,8 @@ struct ClusterFile {
     sasl: Option<String>,
     expose: Option<String>,
     with: Option<Names>,
+    #[serde(rename = "registry-authorize")]
+    registry_authorize: Option<bool>,
     users: Option<Vec<User>>,
     acls: Option<Vec<AclEntry>>,
     schemas: Option<Vec<SchemaEntry>>,
@@ -217,6 +219,7 @@ impl ClusterFile {
             changes.push(OptionChange::with(service)?);
         }
         changes.extend(self.schemas.iter().flatten().next().map(|_| OptionChange::With(Service::Registry, None)));
+        changes.extend(self.registry_authorize.map(OptionChange::RegistryAuthorize));
         Ok(changes)
     }
 }

@@ -29,6 +29,9 @@ pub struct Options {
     pub expose: Option<String>,
     /// The services to run, each with its port if one was requested.
     pub services: BTreeMap<Service, Option<u16>>,
+    /// Whether the schema registry applies the brokers' ACLs to its clients.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub registry_authorizes: bool,
     /// The Compose project that defines the cluster.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -52,6 +55,8 @@ pub enum OptionChange {
     /// Sets the Compose project, or detaches the cluster from it.
     #[doc(hidden)]
     Compose(Option<ComposeProject>),
+    /// Adds the schema registry and makes it apply the ACLs, or makes it ignore them.
+    RegistryAuthorize(bool),
 }
 
 impl OptionChange {
@@ -99,9 +104,10 @@ impl OptionChange {
             "tls" => Ok(OptionChange::Tls(false)),
             "sasl" => Ok(OptionChange::Sasl(None)),
             "expose" => Ok(OptionChange::Expose(None)),
+            "registry-authorize" => Ok(OptionChange::RegistryAuthorize(false)),
             _ => optional_service(name)
                 .map(OptionChange::Without)
-                .ok_or_else(|| format!("invalid option '{name}': expected tls, sasl, expose, registry or console")),
+                .ok_or_else(|| format!("invalid option '{name}': expected tls, sasl, expose, registry, registry-authorize or console")),
         }
     }
 }
@@ -125,6 +131,12 @@ impl Options {
                 *saved = port.or(*saved).filter(|port| *port != 0);
             }
             OptionChange::Without(service) => drop(self.services.remove(service)),
+            OptionChange::RegistryAuthorize(authorizes) => {
+                self.registry_authorizes = *authorizes;
+                if *authorizes {
+                    self.services.entry(Service::Registry).or_default();
+                }
+            }
             OptionChange::Compose(project) => {
                 let was_secured = self.has_secured_project();
                 let saved = std::mem::replace(&mut self.compose, project.clone()).unwrap_or_default();
@@ -234,6 +246,9 @@ impl ClusterState {
         }
         if listeners(&self.options) != listeners(&before) && !self.living().is_empty() {
             return Err(self.invalid("cannot change tls, sasl or expose while nodes are running; run 'klog cluster down' first"));
+        }
+        if self.options.registry_authorizes && self.options.sasl.is_none() && self.options.services.contains_key(&Service::Registry) {
+            return Err(self.invalid("registry-authorize needs SASL: add --sasl SCRAM-SHA-512, or --without registry-authorize"));
         }
         let is_secured = self.options.tls || self.options.sasl.is_some();
         for node in &self.nodes {

@@ -84,7 +84,7 @@ impl ClusterState {
     ///
     /// Such topics were created or reassigned while the cluster was smaller. The result is empty if no node responds.
     pub async fn narrow_topics(&self) -> Vec<TopicName> {
-        let request = async { Client::connect(self.launcher_config(&self.brokers())).await?.metadata(Topics::All).await };
+        let request = async { self.connect_launcher(&self.brokers()).await?.metadata(Topics::All).await };
         let Ok(Ok(cluster)) = timeout(QUORUM_TIMEOUT, request).await else { return Vec::new() };
         let is_narrow = |topic: &&TopicInfo| topic.partitions.iter().any(|partition| partition.replicas.len() < VOTERS_MIN);
         let internal = cluster.topics.values().filter(|topic| topic.internal && self.nodes.len() >= VOTERS_MIN);
@@ -108,7 +108,7 @@ impl ClusterState {
         if brokers.is_empty() {
             return Err(ClusterError::LastNode { id });
         }
-        Ok(Client::connect(self.launcher_config(&brokers)).await?)
+        Ok(self.connect_launcher(&brokers).await?)
     }
 
     /// Checks that a reassignment can complete. That needs a running ISR member to replicate from, and every target replica to be running,
@@ -383,7 +383,7 @@ impl Cluster {
         };
         let settled = async {
             let running = self.state.nodes.iter().filter(|node| node.state() == State::Running).map(NodeState::address);
-            let client = Client::connect(self.state.launcher_config(&running.collect::<Vec<_>>().join(","))).await.ok()?;
+            let client = self.state.connect_launcher(&running.collect::<Vec<_>>().join(",")).await.ok()?;
             loop {
                 let quorum = client.admin().describe_quorum().await.ok()?;
                 if !voting(&quorum).lacks_voter() {

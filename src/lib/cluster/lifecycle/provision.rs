@@ -78,7 +78,7 @@ impl Provisioner<'_> {
     /// Seeds the topics that have never had a record. [`SEEDING`] lists those whose seeding began and has not completed.
     async fn seed(&self) -> Result<(), ClusterError> {
         let Cluster { home, state, .. } = self.cluster;
-        let client = Client::connect(state.launcher_config(&state.brokers())).await?;
+        let client = state.connect_launcher(&state.brokers()).await?;
         // The topics may have been created through another node a moment ago.
         client.admin().catch_up().await?;
         let text = home.read_text(SEEDING)?.unwrap_or_default();

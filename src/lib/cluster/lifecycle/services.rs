@@ -123,6 +123,12 @@ impl Home {
         self.service_status(service).url
     }
 
+    /// Returns the address that a service bound at its last start.
+    #[doc(hidden)]
+    pub fn bound_service_address(&self, service: Service) -> Option<SocketAddr> {
+        self.record(service).map(|record| record.address)
+    }
+
     /// Returns the status of each service that the cluster has.
     pub fn services(&self) -> Vec<ServiceStatus> {
         self.options().unwrap_or_default().services.into_keys().map(|service| self.service_status(service)).collect()
@@ -235,7 +241,9 @@ impl Cluster {
             let connection =
                 |state: &ClusterState| (state.brokers(), state.security(), state.options.expose.clone(), state.options.compose.clone());
             let is_current = |service: &Service| {
-                connection(before) == connection(&self.state) && before.options.services.get(service) == wanted.get(service)
+                connection(before) == connection(&self.state)
+                    && before.options.services.get(service) == wanted.get(service)
+                    && (*service != Service::Registry || before.options.registry_authorizes == self.state.options.registry_authorizes)
             };
             self.stop_services(&Service::ALL.into_iter().skip_while(is_current).collect::<Vec<_>>()).await;
         }
@@ -283,7 +291,11 @@ impl Cluster {
         let flags = ["--listen", &address.to_string()];
         let mut args: Vec<OsString> = ["klog"].iter().chain(service.spec().subcommand).chain(&flags).map(OsString::from).collect();
         args.extend(self.state.launcher_flags().map(OsString::from));
-        args.extend(self.compose_flag(service).map(OsString::from));
+        if service == Service::Registry && self.state.options.registry_authorizes {
+            args.push("--authorize".into());
+        } else {
+            args.extend(self.compose_flag(service).map(OsString::from));
+        }
         self.home.remove_file(&out)?;
         let process = spawn::spawn_service(program, &self.home, &self.state, &args, [&self.home.folder().join(&out), &log]);
         let process = process.map_err(io_error_at(program))?;

@@ -23,7 +23,7 @@ use crate::types::{BrokerId, OrderBy as _};
 
 /// How long nodes may take to acknowledge the test record of the readiness probe, not counting log recovery.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a running cluster may take to create topics.
+/// How long a running cluster may take to create one topic.
 const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for a process to exit after SIGKILL.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -201,15 +201,19 @@ pub async fn unless_dead<T>(started: &[StartedNode], operation: impl Future<Outp
 
 /// Waits until the started nodes acknowledge records and `topics` exist. Fails early if a node dies.
 pub async fn wait_until_ready(home: &Home, started: &[StartedNode], topics: &[Topic]) -> Result<(), ClusterError> {
-    wait_until_ready_within(READY_TIMEOUT, home, started, topics).await
+    wait_until_ready_within(READY_TIMEOUT, home, started).await?;
+    let Some(first) = started.first() else { return Ok(()) };
+    let secret = home.secret()?;
+    let created = probe::ensure_topics(&first.address, &secret, topics, READY_TIMEOUT);
+    unless_dead(started, async { created.await.map_err(|reason| ClusterError::NoTopics { reason }) }).await
 }
 
-async fn wait_until_ready_within(time_limit: Duration, home: &Home, started: &[StartedNode], topics: &[Topic]) -> Result<(), ClusterError> {
+async fn wait_until_ready_within(time_limit: Duration, home: &Home, started: &[StartedNode]) -> Result<(), ClusterError> {
     let secret = home.secret()?;
     let addresses: Vec<NodeAddress> = started.iter().map(|started| started.address.clone()).collect();
     let mut within = time_limit;
     loop {
-        let probing = async { Ok(probe::wait_until_ready(&addresses, &secret, topics, Instant::now() + time_limit).await) };
+        let probing = async { Ok(probe::wait_until_ready(&addresses, &secret, Instant::now() + time_limit).await) };
         let Err(failure) = unless_dead(started, probing).await? else { return Ok(()) };
         // Keep waiting during log recovery. Killing the node would restart its recovery at each start, so it might never finish.
         if started.iter().any(|started| is_opening_logs(&started.data, &started.process)) {
@@ -228,9 +232,8 @@ pub async fn create_topics(home: &Home, state: &ClusterState, topics: &[Topic]) 
     // Prefer a node that reaches a majority. An isolated one would hold the request until the network is healed.
     let running = state.nodes.iter().filter(|node| node.state() == State::Running).min_by_key(|node| !state.reaches_majority(node.id()));
     let running = running.ok_or_else(|| ClusterError::WrongState { id: first.id(), is: first.state() })?;
-    let created =
-        probe::ensure_topics(&NodeAddress::of(state, running), &home.secret()?, topics, Instant::now() + CREATE_TOPICS_TIMEOUT).await;
-    created.map_err(|failure| ClusterError::NoTopics { reason: format!("node {}: {}", running.id(), failure.reason) })
+    let created = probe::ensure_topics(&NodeAddress::of(state, running), &home.secret()?, topics, CREATE_TOPICS_TIMEOUT).await;
+    created.map_err(|reason| ClusterError::NoTopics { reason: format!("node {}: {reason}", running.id()) })
 }
 
 impl Home {
@@ -366,7 +369,7 @@ mod tests {
             log: node.log,
             log_from: 0,
         }];
-        let mut waiting = std::pin::pin!(wait_until_ready_within(TIMEOUT, &home, &started, &[]));
+        let mut waiting = std::pin::pin!(wait_until_ready_within(TIMEOUT, &home, &started));
         assert!(tokio::time::timeout(40 * TIMEOUT, &mut waiting).await.is_err(), "the wait ended during log recovery");
         // A marker file with another pid does not extend the wait.
         std::fs::write(&marker, "1").unwrap();

@@ -58,11 +58,19 @@ pub struct NodeAddress {
     /// The inter-broker listener.
     pub internal: String,
     security: Box<SecurityConfig>,
+    /// The number of nodes in its cluster.
+    nodes_count: usize,
 }
 
 impl NodeAddress {
     pub fn of(state: &ClusterState, node: &NodeState) -> NodeAddress {
-        NodeAddress { id: node.id(), client: node.address(), internal: node.internal_address(), security: Box::new(state.security()) }
+        NodeAddress {
+            id: node.id(),
+            client: node.address(),
+            internal: node.internal_address(),
+            security: Box::new(state.security()),
+            nodes_count: state.nodes.len(),
+        }
     }
 }
 
@@ -161,22 +169,28 @@ pub async fn set_password(nodes: &[NodeAddress], secret: &str, user: &str, passw
     Ok(())
 }
 
-/// Waits until every node accepts a client and has acknowledged a fully replicated record, then creates the missing `topics`.
+/// Waits until every node accepts a client and has acknowledged a fully replicated record.
 ///
 /// All writes use the inter-broker listener, because quotas, ACLs or configs could block a client.
-pub async fn wait_until_ready(nodes: &[NodeAddress], secret: &str, topics: &[Topic], deadline: Instant) -> Result<(), ProbeFailure> {
+pub async fn wait_until_ready(nodes: &[NodeAddress], secret: &str, deadline: Instant) -> Result<(), ProbeFailure> {
     let Some(first) = nodes.first() else { return Ok(()) };
     retry_on_each(nodes, deadline, |node, _| async move { connect_as_client(&node, secret).await.map(drop) }).await?;
     retry_until(None, deadline, || check_registered(first, nodes, secret)).await?;
     let leaders = retry_until(None, deadline, || create_probe_topic(first, nodes, secret)).await?;
     retry_on_each(&leaders, deadline, |node, partition| async move { produce(&node, secret, partition).await }).await?;
-    retry_until(Some(first.id), deadline, || delete_probe_topic(first, secret)).await?;
-    ensure_topics(first, secret, topics, deadline).await
+    retry_until(Some(first.id), deadline, || delete_probe_topic(first, secret)).await
 }
 
-/// Creates the missing topics through a running node.
-pub async fn ensure_topics(node: &NodeAddress, secret: &str, topics: &[Topic], deadline: Instant) -> Result<(), ProbeFailure> {
-    if topics.is_empty() { Ok(()) } else { retry_until(Some(node.id), deadline, || try_create_topics(node, secret, topics)).await }
+/// Creates the missing topics through a running node. Each has `time_limit` for retries, and a permanent error fails at once.
+///
+/// Each topic gets its own request, because the controller limits the number of partitions in one.
+pub async fn ensure_topics(node: &NodeAddress, secret: &str, topics: &[Topic], time_limit: Duration) -> Result<(), String> {
+    for topic in topics {
+        let outcome = retry_until(Some(node.id), Instant::now() + time_limit, || try_create_topic(node, secret, topic)).await;
+        let result = outcome.unwrap_or_else(|failure| Err(failure.reason));
+        result.map_err(|reason| format!("cannot create topic '{}': {reason}", topic.name))?;
+    }
+    Ok(())
 }
 
 /// Retries `attempt` on all nodes concurrently until it succeeds on each. It also receives the node's index in `nodes`.
@@ -211,13 +225,18 @@ where
 
 /// Checks that the metadata of `any` lists all of `nodes`.
 async fn check_registered(any: &NodeAddress, nodes: &[NodeAddress], secret: &str) -> Result<(), String> {
-    let request = MetadataRequest { topics: Some(Vec::<AskedTopic>::new()), ..MetadataRequest::default() };
-    let metadata = call_internal(any, secret, METADATA_VERSION, &request).await?;
+    let metadata = fetch_brokers(any, secret).await?;
     let missing = nodes.iter().find(|node| !metadata.brokers.iter().any(|broker| broker.node_id == node.id.get()));
     match missing {
         Some(node) => Err(format!("node {} has not joined", node.id)),
         None => Ok(()),
     }
+}
+
+/// Fetches the metadata without topics. It lists the brokers that are not fenced.
+async fn fetch_brokers(node: &NodeAddress, secret: &str) -> Result<MetadataResponse, String> {
+    let request = MetadataRequest { topics: Some(Vec::<AskedTopic>::new()), ..MetadataRequest::default() };
+    call_internal(node, secret, METADATA_VERSION, &request).await
 }
 
 /// Returns the nodes that do not report a cordon. One that is too old for the request has none.
@@ -297,25 +316,36 @@ async fn call_internal<R: Request>(node: &NodeAddress, secret: &str, version: i1
     connection.call(version, request).await.map_err(|error| error.to_string())
 }
 
-/// Creates topics, leaving existing ones unchanged.
-async fn try_create_topics(any: &NodeAddress, secret: &str, topics: &[Topic]) -> Result<(), String> {
+/// Creates a topic unless it exists. The outer error is worth a retry, and the inner one is permanent.
+async fn try_create_topic(node: &NodeAddress, secret: &str, topic: &Topic) -> Result<Result<(), String>, String> {
     let config = |(name, value): (&String, &String)| RequestConfig { name: name.clone(), value: Some(value.clone()) };
-    let wire = |topic: &Topic| RequestTopic {
+    let on_wire = RequestTopic {
         name: topic.name.clone(),
         num_partitions: topic.partitions.unwrap_or(-1),
         replication_factor: topic.replicas.unwrap_or(-1),
         configs: topic.configs.iter().map(config).collect(),
         ..RequestTopic::default()
     };
-    let request =
-        CreateTopicsRequest { topics: topics.iter().map(wire).collect(), timeout_ms: REQUEST_TIMEOUT_MS, ..CreateTopicsRequest::default() };
-    let response = call_internal(any, secret, CREATE_VERSION, &request).await?;
-    let new = response.topics.iter().filter(|topic| ErrorCode::from(topic.error_code) != ErrorCode::TopicAlreadyExists);
-    for topic in new {
-        let result = first_error([(topic.error_code, topic.error_message.clone())].into_iter());
-        with_context(&format!("cannot create topic '{}'", topic.name), result)?;
+    let request = CreateTopicsRequest { topics: vec![on_wire], timeout_ms: REQUEST_TIMEOUT_MS, ..CreateTopicsRequest::default() };
+    let create = async || {
+        let response = call_internal(node, secret, CREATE_VERSION, &request).await?;
+        Ok::<_, String>(first_error(response.topics.into_iter().map(|topic| (topic.error_code, topic.error_message))))
+    };
+    let mut result = create().await?;
+    // A fenced node causes this error too, so only a second attempt with all nodes is final.
+    if let Err(error @ (ErrorCode::InvalidReplicationFactor, _)) = &result {
+        if fetch_brokers(node, secret).await?.brokers.len() < node.nodes_count {
+            return Err(describe(error));
+        }
+        result = create().await?;
     }
-    Ok(())
+    match result {
+        Ok(()) | Err((ErrorCode::TopicAlreadyExists, _)) => Ok(Ok(())),
+        Err(error) if ClientError::broker(String::new(), error.0, None).is_retriable() || error.0 == ErrorCode::NotController => {
+            Err(describe(&error))
+        }
+        Err(error) => Ok(Err(describe(&error))),
+    }
 }
 
 type BrokerError = (ErrorCode, Option<String>);
@@ -333,5 +363,12 @@ fn first_error(codes: impl Iterator<Item = (i16, Option<String>)>) -> Result<(),
 }
 
 fn with_context(what: &str, result: Result<(), BrokerError>) -> Result<(), String> {
-    result.map_err(|(code, message)| format!("{what}: {}{}", code.name(), message.map(|text| format!(" ({text})")).unwrap_or_default()))
+    result.map_err(|error| format!("{what}: {}", describe(&error)))
+}
+
+fn describe((code, message): &BrokerError) -> String {
+    match message {
+        Some(message) => format!("{} ({message})", code.name()),
+        None => code.name().to_owned(),
+    }
 }

@@ -1,5 +1,6 @@
 //! Processes, ports and signals on the local machine.
 
+mod addresses;
 pub(super) mod ports;
 pub(super) mod process;
 pub(super) mod signals;

@@ -58,7 +58,7 @@ fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
     for partition in partitions.iter().filter(is_selected) {
         let name = &partition.name;
         if !state.nodes.iter().any(|node| node.id() != id && node.data.join(name).exists()) {
-            out.confirm(&format!("Destroy a batch in the only replica of {name}?"), args.yes)?;
+            out.confirm(&format!("Destroy a batch in the only replica of {name} in cluster '{}'?", state.name), args.yes)?;
         }
         let corrupted =
             inspect::corrupt(partition, i64::try_from(from).unwrap_or(i64::MAX)).with_context(|| partition.folder.display().to_string())?;

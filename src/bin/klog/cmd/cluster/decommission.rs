@@ -51,8 +51,9 @@ fn run(args: DecommissionArgs, ctx: &Context) -> anyhow::Result<()> {
     if !dry_run {
         let data = &state.node(id)?.data;
         let question = format!(
-            "Reassign {} from node {id}, then remove the node and its data in {}?",
+            "Reassign {} from node {id} of cluster '{}', then remove the node and its data in {}?",
             count_of(moves.len() as u64, "partition"),
+            state.name,
             data.display()
         );
         out.confirm(&question, yes)?;

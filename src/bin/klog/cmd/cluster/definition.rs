@@ -38,7 +38,14 @@ pub struct DefinitionArgs {
     /// Separate them with commas. SERVICE:PORT sets the port.
     #[arg(long, value_name = "SERVICES")]
     with: Vec<String>,
-    /// Turn off tls, sasl, expose, registry or console
+    /// Run a schema registry that applies the ACLs
+    ///
+    /// It needs --sasl. See --authorize in 'klog schema serve --help'.
+    #[arg(long)]
+    registry_authorize: bool,
+    /// Turn off saved options or services
+    ///
+    /// Any of tls, sasl, expose, registry, registry-authorize and console, separated by commas.
     #[arg(long, value_name = "NAMES")]
     without: Vec<String>,
     /// Set a broker config on every node (repeatable)
@@ -60,6 +67,9 @@ impl DefinitionArgs {
     /// Compose file.
     pub fn load_with_ports(&self, port: Option<PortChoice>, out: Output) -> Result<(Description, Environment, Option<Summary>), Failure> {
         let mut changes = Vec::from_iter(self.tls.then_some(OptionChange::Tls(true)));
+        if self.registry_authorize {
+            changes.push(OptionChange::RegistryAuthorize(true));
+        }
         let mut add = |flag: &str, values: Vec<&str>, parse: fn(&str) -> Result<OptionChange, String>| {
             let parsed: Result<Vec<_>, _> = values.into_iter().map(parse).collect();
             parsed.map(|parsed| changes.extend(parsed)).map_err(|reason| Failure::usage(format!("--{flag}: {reason}")))

@@ -65,6 +65,18 @@ pub fn with_details(mut cluster: Value, home: &Home, state: &ClusterState) -> Va
     cluster
 }
 
+/// Prints every address that the cluster listens on.
+pub fn note_addresses(home: &Home, state: &ClusterState, out: Output) {
+    let mut lines = vec!["listening on these addresses, and on ::1 like on 127.0.0.1 if it is available:".to_owned()];
+    for node in &state.nodes {
+        lines.push(format!("  node {}: {}", node.id(), state.bound_addresses(node).join(", ")));
+    }
+    for service in all(home) {
+        lines.extend(home.bound_service_address(service).map(|address| format!("  {service}: {address}")));
+    }
+    out.info(lines.join("\n"));
+}
+
 /// Prints how clients connect to a cluster that is secured or exposed.
 pub fn note_access(state: &ClusterState, out: Output) {
     let options = state.options();
@@ -77,9 +89,15 @@ pub fn note_access(state: &ClusterState, out: Output) {
     }
 }
 
-/// Warns if other machines may be able to connect without authentication, or to read passwords despite TLS.
+/// Warns if the registry ignores the ACLs, or if other machines may be able to connect without authentication or to read passwords
+/// despite TLS.
 pub fn warn_if_open(state: &ClusterState, out: Output) {
     let options = state.options();
+    let has_authorizer =
+        state.nodes.iter().any(|node| state.settings_of(node).get("authorizer.class.name").is_some_and(|class| !class.is_empty()));
+    if has_authorizer && options.services.contains_key(&Service::Registry) && !options.registry_authorizes {
+        out.warn("the registry ignores the ACLs, so each of its users can change every subject; apply them with --registry-authorize");
+    }
     let Some(ip) = options.exposed_ip().filter(|ip| !ip.is_loopback()) else { return };
     if options.sasl.is_none() {
         let address = if ip.is_unspecified() { "this machine".to_owned() } else { ip.to_string() };

@@ -5,7 +5,6 @@ use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use klog::client::Client;
 use klog::cluster::{
     self, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Home, NodeState, Plan, PortChoice, Readiness, ShutdownSignals,
     StartOutcome, Status, Up, Watch, numbered,
@@ -25,7 +24,7 @@ use crate::error::{Failure, SilentExit};
 use crate::output::report::{format_nodes, list_of};
 use crate::output::{Output, is_in_background};
 use crate::process::signals;
-use crate::session::default_brokers;
+use crate::session::{self, default_brokers};
 
 /// The refresh interval of the status table in the foreground.
 const REDRAW_INTERVAL: Duration = Duration::from_secs(1);
@@ -92,9 +91,9 @@ pub fn command() -> Subcommand {
              acls      a list of {user, allow or deny, topic, group, …}\n\
              schemas   a list of {subject, file, …}\n\
              seeds     a list of {topic, file, …}, loaded once\n\
-             tls, sasl, expose and with, like the flags\n\n\
-             The options --tls, --sasl, --expose and --with are saved until --without turns them off. klog writes client properties for \
-             Java and librdkafka to the cluster's directory. Its own commands need no flags to connect.\n\n\
+             tls, sasl, expose, with and registry-authorize, like the flags\n\n\
+             The options --tls, --sasl, --expose, --with and --registry-authorize are saved until --without turns them off. klog writes \
+             client properties for Java and librdkafka to the cluster's directory. Its own commands need no flags to connect.\n\n\
              Flags override the file. Broker configs are saved for later starts. With -f, the file's configs replace all saved ones.",
         )
         .examples(&[
@@ -304,8 +303,10 @@ fn print_started(up: &Up, home: &Home, summary: Option<&Summary>, elapsed: Durat
         let nodes = format_nodes(outdated);
         out.warn(format!("{nodes} {are} still running with the old config; apply the new one with 'klog cluster restart --rolling'"));
     }
+    services::note_addresses(home, state, out);
     services::note_access(state, out);
     services::warn_if_open(state, out);
+    session::warn_if_not_default(state, out);
     for status in home.services() {
         out.info(format!("{}: {}", status.service, status.url.unwrap_or_else(|| status.state.to_string())));
     }
@@ -336,7 +337,7 @@ async fn warn_unresponsive(state: &ClusterState, out: Output) {
 
 /// Warns about existing topics that differ from the file, because `up` only creates missing ones.
 async fn warn_topic_differences(state: &ClusterState, description: &[cluster::Topic], out: Output) {
-    let compare = async { apply::differences(&Client::connect(state.launcher_config(&state.brokers())).await?, description).await };
+    let compare = async { apply::differences(&state.connect_launcher(&state.brokers()).await?, description).await };
     // The cluster is up, so a failed comparison is not an error.
     if let Ok(Ok(differences)) = tokio::time::timeout(COMPARE_TIMEOUT, compare).await {
         for difference in differences {

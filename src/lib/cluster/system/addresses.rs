@@ -1,0 +1,47 @@
+//! The addresses that a cluster's processes bind, and those at which the launcher reaches its nodes.
+
+use super::ports::HOST;
+use crate::client::{Client, ClientError, ConnectOptions};
+use crate::cluster::{ClusterState, NodeState};
+use crate::config;
+
+impl ClusterState {
+    /// Connects the launcher to the cluster through `brokers`, which must be among its nodes.
+    #[doc(hidden)]
+    pub async fn connect_launcher(&self, brokers: &str) -> Result<Client, ClientError> {
+        let mut options = ConnectOptions::default();
+        self.pin_nodes(&mut options);
+        Client::connect_with(self.launcher_config(brokers), &options).await
+    }
+
+    /// Makes a client reach each node at the port that the launcher bound for it. A configured advertised address may lead to any
+    /// other broker, which would get the cluster's records and its generated password.
+    #[doc(hidden)]
+    pub fn pin_nodes(&self, options: &mut ConnectOptions) {
+        for node in &self.nodes {
+            if self.settings.keys().chain(node.settings.keys()).any(|key| key.starts_with("advertised.")) {
+                options.pinned.insert(node.id(), node.address());
+            }
+        }
+    }
+
+    /// Describes each address that `node` listens on.
+    #[doc(hidden)]
+    pub fn bound_addresses(&self, node: &NodeState) -> Vec<String> {
+        let mut addresses = vec![node.address(), format!("{} (between nodes)", node.internal_address())];
+        if let Some((ip, port)) = self.options.exposed_ip().zip(node.exposed_port) {
+            addresses.push(format!("{ip}:{port} (EXPOSED)"));
+        }
+        for listener in self.options.published_listeners(node) {
+            addresses.push(format!("{HOST}:{} ({})", listener.port, listener.name));
+        }
+        // The client listener replaces the first configured one. The node binds the others itself.
+        let settings = self.settings_of(node);
+        let configured = config::items_of(&settings, "listeners").skip(1).filter_map(|listener| listener.split_once("://"));
+        for (name, address) in configured.filter(|(_, address)| !address.starts_with("fd:")) {
+            let all_interfaces = if address.starts_with(':') { "0.0.0.0" } else { "" };
+            addresses.push(format!("{all_interfaces}{address} ({name})"));
+        }
+        addresses
+    }
+}
