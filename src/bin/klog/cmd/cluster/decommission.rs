@@ -51,9 +51,9 @@ fn run(args: DecommissionArgs, ctx: &Context) -> anyhow::Result<()> {
     if !dry_run {
         let data = &state.node(id)?.data;
         let question = format!(
-            "Reassign {} from node {id} of cluster '{}', then remove the node and its data in {}?",
-            count_of(moves.len() as u64, "partition"),
+            "Cluster '{}': reassign {} and remove node {id} with its data in {}?",
             state.name,
+            count_of(moves.len() as u64, "partition"),
             data.display()
         );
         out.confirm(&question, yes)?;
