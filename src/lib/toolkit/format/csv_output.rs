@@ -67,11 +67,17 @@ impl CsvWriter {
 }
 
 fn write_row(out: &mut Vec<u8>, cells: impl IntoIterator<Item = impl AsRef<[u8]>>) {
+    let start = out.len();
     for (index, cell) in cells.into_iter().enumerate() {
         if index > 0 {
             out.push(b',');
         }
         write_cell(out, cell.as_ref());
+    }
+    // CSV readers skip a blank line.
+    if out[start..].iter().all(|byte| *byte == b' ') {
+        out.insert(start, b'"');
+        out.push(b'"');
     }
     out.push(b'\n');
 }
