@@ -37,7 +37,7 @@ impl KeyOffsets {
         let slot = self.slot_of(key, hash);
         if self.slots[slot] > 0 {
             self.entries[self.slots[slot] - 1].offset = offset;
-        } else if offset.is_some() {
+        } else {
             let key_start = self.keys.len();
             self.keys.extend_from_slice(key);
             self.entries.push(Entry { hash, key_start, key_end: self.keys.len(), offset });
@@ -57,6 +57,22 @@ impl KeyOffsets {
         let mut offsets: Vec<Offset> = self.entries.iter().filter_map(|entry| entry.offset).collect();
         offsets.sort_unstable();
         offsets
+    }
+
+    /// Returns the number of keys that are in several of the maps, and are not deleted in all of them.
+    pub fn count_shared(maps: &[&KeyOffsets]) -> usize {
+        let [first, _, ..] = maps else { return 0 };
+        let mut all: Vec<(u64, &[u8], bool)> = Vec::with_capacity(maps.iter().map(|map| map.entries.len()).sum());
+        for map in maps {
+            for entry in &map.entries {
+                let key = &map.keys[entry.key_start..entry.key_end];
+                // Sorting by a hash first avoids most key comparisons.
+                all.push((first.hash(key), key, entry.offset.is_some()));
+            }
+        }
+        all.sort_unstable();
+        let by_key = all.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1));
+        by_key.filter(|entries| entries.len() > 1 && entries.iter().any(|(_, _, is_live)| *is_live)).count()
     }
 
     /// Returns the key's slot, or the free slot that it would take.

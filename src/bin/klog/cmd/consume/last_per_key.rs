@@ -133,6 +133,7 @@ impl Reader<'_> {
         };
         let mut partitions: Vec<Partition> = plan.positions().into_iter().map(partition).collect();
         let _ = self.run_pass(Pass::Select, &mut partitions, plan, options).await?;
+        self.warn_shared_keys(&partitions);
         partitions.iter_mut().for_each(Partition::start_printing);
         let is_complete = self.run_pass(Pass::Print, &mut partitions, plan, options).await?.is_continue();
         self.flush_stdout(FlushUntil::Written)?;
@@ -148,6 +149,22 @@ impl Reader<'_> {
             self.out.info(format!("skipped {} without a key", count_of(null_keys, "record")));
         }
         Ok(self.outcome())
+    }
+
+    /// Offsets order the records only within a partition, so the last record of a key that is in several is unknown.
+    fn warn_shared_keys(&self, partitions: &[Partition]) {
+        for partitions in partitions.chunk_by(|a, b| a.tp.topic == b.tp.topic) {
+            let maps: Vec<&KeyOffsets> = partitions.iter().map(|partition| &partition.keys).collect();
+            let count = KeyOffsets::count_shared(&maps);
+            if count > 0 {
+                self.out.warn(format!(
+                    "topic '{}' has {} in several partitions, so stale or deleted values may be printed; the topic has gained partitions, \
+                     or its producers partition differently",
+                    partitions[0].tp.topic,
+                    count_of(count as u64, "key")
+                ));
+            }
+        }
     }
 
     /// Reads all partitions, which are sorted, to their ends. Breaks if `-c` is reached.

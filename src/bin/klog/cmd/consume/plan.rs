@@ -60,11 +60,13 @@ impl Plan {
         let from = start_offset(options.range, config.offset_reset, in_group);
         let isolation: Isolation = config.isolation;
         let (mut unresolved, mut log_ends) = (BTreeMap::new(), Watermarks::default());
+        // Records behind an open transaction would be missing from a fixed range, and would leave stale values in a table.
+        let warns_if_cut_short = options.last_per_key || options.range.to.is_some_and(is_fixed);
         let ends = match (options.range.to, from) {
             (None, OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_) | OffsetExpr::Stored) => None,
             (Some(_), _) | (None, OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_)) => {
                 let mut ends;
-                if isolation == Isolation::ReadCommitted && (is_fixed(from) || options.range.to.is_some_and(is_fixed)) {
+                if isolation == Isolation::ReadCommitted && (is_fixed(from) || warns_if_cut_short) {
                     // Fetch the high watermarks first, so that they exceed the last stable offsets only by open transactions. The second
                     // request skips leaders that did not respond.
                     log_ends = session.watermarks(&tps)?;
@@ -112,7 +114,7 @@ impl Plan {
             }
             if let Some(to) = options.range.to {
                 plan.resolve_ends(session, options, from..to, &ends, backlog, out)?;
-                if is_fixed(to) && !plan.awaits_ends && ends.holds_back(&log_ends) {
+                if warns_if_cut_short && !plan.awaits_ends && ends.holds_back(&log_ends) {
                     // If the time resolves to a marker, the records behind the open transaction may still be in the range.
                     let wanted =
                         session.resolve_offsets(to, &log_ends)?.into_iter().zip(log_ends.end_offsets()).map(|((tp, at), (_, last))| {
