@@ -65,7 +65,7 @@ impl<'a> HeaderView<'a> {
 }
 
 /// The batch header fields that apply to each record.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BatchMetadata {
     /// Whether the broker assigned the timestamp.
     pub log_append_time: bool,
@@ -105,7 +105,7 @@ impl BatchMetadata {
 }
 
 /// The partition offsets in a fetch response.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogOffsets {
     /// The log start offset.
     pub log_start: i64,

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use klog::client::Fetched;
 use klog::types::{Offset, TopicPartition};
 
-use super::merge::{Item, Merge, OwnedRecord, WaitPolicy};
+use super::merge::{Item, Merge, WaitPolicy};
+use super::owned_record::OwnedRecord;
 use super::parallel::Printing;
 use super::plan::Plan;
 use super::stdout::{FlushProgress, FlushUntil};
@@ -93,7 +94,7 @@ impl Reader<'_> {
                 return ControlFlow::Break(());
             }
             if printer.matches(fetched, record) {
-                merge.push(tp, Item::Record(OwnedRecord::copy(fetched, record)));
+                merge.push(tp, Item::Record(OwnedRecord::copy(fetched, record, None)));
             }
             ControlFlow::Continue(())
         })?;

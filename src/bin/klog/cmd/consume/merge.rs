@@ -1,12 +1,12 @@
-//! Merges partitions by timestamp for `--order time`, and defines the owned records that the merge and `--tail` buffer.
+//! Merges partitions by timestamp for `--order time`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::time::Duration;
 
-use klog::client::{ConsumerRecord, Fetched};
-use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
 use klog::types::{Offset, TopicPartition};
+
+use super::owned_record::OwnedRecord;
 
 /// The buffer budget for all partitions together. A partition that exceeds its part of it is paused.
 const BUFFER_BYTES_MAX: usize = 32 << 20;
@@ -20,62 +20,6 @@ const PARTITION_BYTES_MIN: usize = 32 << 10;
 const PARTITIONS_PER_UPDATE: usize = 8;
 /// How long the merge waits for a partition that has more records but delivers none. Its leader may be stalled.
 const BEHIND_WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// A record that owns its bytes.
-#[derive(Debug)]
-pub struct OwnedRecord {
-    pub offset: Offset,
-    pub timestamp: i64,
-    batch: BatchMetadata,
-    key: Option<Vec<u8>>,
-    value: Option<Vec<u8>>,
-    headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    log_offsets: LogOffsets,
-}
-
-impl OwnedRecord {
-    pub fn copy(fetched: &Fetched, record: &ConsumerRecord<'_>) -> OwnedRecord {
-        OwnedRecord {
-            offset: record.offset,
-            timestamp: record.timestamp.map_or(-1, |time| time.0),
-            batch: BatchMetadata::of(record),
-            key: record.key.map(<[u8]>::to_vec),
-            value: record.value.map(<[u8]>::to_vec),
-            headers: record.headers.map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec))).collect(),
-            log_offsets: LogOffsets::of(fetched),
-        }
-    }
-
-    /// Returns a record without key, value or headers.
-    #[cfg(test)]
-    pub fn empty(offset: i64, timestamp: i64) -> OwnedRecord {
-        let (offset, batch, log_offsets) = (super::sample::offset(offset), BatchMetadata::default(), LogOffsets::default());
-        OwnedRecord { offset, timestamp, batch, key: None, value: None, headers: Vec::new(), log_offsets }
-    }
-
-    /// Calls `f` with a borrowed view of the record.
-    pub fn with_view<T>(&self, tp: &TopicPartition, f: impl FnOnce(&RecordView<'_>) -> T) -> T {
-        let headers: Vec<HeaderView<'_>> = self.headers.iter().map(|(name, value)| HeaderView { name, value: value.as_deref() }).collect();
-        f(&RecordView {
-            topic: tp.topic.as_str(),
-            partition: tp.partition.get(),
-            offset: self.offset.get(),
-            timestamp: self.timestamp,
-            batch: self.batch,
-            key: self.key.as_deref(),
-            value: self.value.as_deref(),
-            headers: &headers,
-            marks: self.log_offsets,
-            index: 0,
-        })
-    }
-
-    fn bytes_len(&self) -> usize {
-        let len = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
-        let headers: usize = self.headers.iter().map(|(name, value)| name.len() + len(value)).sum();
-        size_of::<OwnedRecord>() + len(&self.key) + len(&self.value) + headers
-    }
-}
 
 /// An entry in a partition's queue.
 #[derive(Debug)]
@@ -284,7 +228,7 @@ mod tests {
     use super::*;
 
     fn record(offset: i64, timestamp: i64) -> Item {
-        Item::Record(OwnedRecord::empty(offset, timestamp))
+        Item::Record(OwnedRecord::sample(offset, timestamp, 0))
     }
 
     const WAIT: Duration = Duration::from_millis(200);
@@ -302,7 +246,7 @@ mod tests {
     }
 
     fn large(offset: i64, bytes_len: usize) -> Item {
-        Item::Record(OwnedRecord { value: Some(vec![0; bytes_len]), ..OwnedRecord::empty(offset, offset) })
+        Item::Record(OwnedRecord::sample(offset, offset, bytes_len))
     }
 
     fn take(merge: &mut Merge, count: usize) {

@@ -13,6 +13,7 @@ mod key_offsets;
 mod last_per_key;
 mod merge;
 mod options;
+mod owned_record;
 mod parallel;
 mod plan;
 mod printer;

@@ -3,7 +3,8 @@
 //! Each partition is read backwards in windows of offsets, for as long as it may hold one of those records. A window can yield fewer
 //! records than offsets because of transaction markers, compaction and filters.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,8 +13,8 @@ use klog::client::{Cluster, Fetched, Isolation};
 use klog::toolkit::range_reader::{RangeEvent, RangeReader, Ranges};
 use klog::types::{CollectMap as _, Offset, RecordCount, TopicName, TopicPartition};
 
-use super::merge::OwnedRecord;
 use super::options::Options;
+use super::owned_record::OwnedRecord;
 use super::plan::Plan;
 use super::stdout::FlushUntil;
 use super::{Interrupted, Reader, partitions};
@@ -52,6 +53,11 @@ impl Window {
     fn new(log_start: Offset, end: Offset) -> Window {
         Window { log_start, end, start: end, from: end, newest: VecDeque::new(), pending: VecDeque::new(), earliest_window_max: None }
     }
+
+    /// Returns whether no earlier record can be among the newest `count`, whatever the other partitions hold.
+    fn is_complete(&self, count: usize) -> bool {
+        self.newest.len() >= count || self.start <= self.log_start
+    }
 }
 
 impl TailSearch {
@@ -69,11 +75,14 @@ impl TailSearch {
 
     /// Returns the next window of each partition that has to be read further back.
     fn next_ranges(&mut self) -> Ranges {
+        if self.partitions.values().all(|window| window.is_complete(self.count)) {
+            return Ranges::new();
+        }
         let cutoff = self.cutoff().map(|(time, tp, offset)| (time, tp.clone(), offset));
         let first = FIRST_ROUND_RECORDS.max(self.count.saturating_mul(2)).div_ceil(self.partitions.len().max(1)).min(self.count);
         let mut ranges = BTreeMap::new();
         for (tp, window) in &mut self.partitions {
-            if window.newest.len() >= self.count || window.start <= window.log_start {
+            if window.is_complete(self.count) {
                 continue;
             }
             // Stop once a whole window is older than the cutoff. A few old records are not enough, because one producer's clock may be
@@ -106,11 +115,12 @@ impl TailSearch {
         window.start = window.from;
         let window_max = window.pending.iter().map(|record| (record.timestamp, record.offset)).max();
         window.earliest_window_max = window_max.or(window.earliest_window_max);
+        let wanted = count.saturating_sub(window.newest.len()).min(window.pending.len());
+        window.pending.drain(..window.pending.len() - wanted);
+        window.pending.reserve_exact(window.newest.len());
         window.pending.append(&mut window.newest);
         window.newest = std::mem::take(&mut window.pending);
-        while window.newest.len() > count {
-            window.newest.pop_front();
-        }
+        window.newest.shrink_to_fit();
     }
 
     /// Restarts a partition whose log was truncated to `end`, because the records read so far may be gone.
@@ -121,20 +131,40 @@ impl TailSearch {
     }
 
     /// Returns the N newest records in timestamp order, and the plan that continues after them.
-    fn finish(self) -> (Vec<(TopicPartition, OwnedRecord)>, Plan) {
+    fn finish(self) -> (impl Iterator<Item = (TopicPartition, OwnedRecord)>, Plan) {
         let ends = self.partitions.iter().map(|(tp, window)| (tp.clone(), window.end)).collect_map();
-        let mut all = Vec::new();
-        for (tp, window) in self.partitions {
-            // A running maximum keeps the offset order within a partition, even if its timestamps are out of order.
-            let mut max_time = i64::MIN;
-            for record in window.newest {
-                max_time = max_time.max(record.timestamp);
-                all.push((max_time, tp.clone(), record));
-            }
+        let total: usize = self.partitions.values().map(|window| window.newest.len()).sum();
+        let all = ByTime::new(self.partitions.into_iter().map(|(tp, window)| (tp, window.newest)).collect());
+        (all.skip(total.saturating_sub(self.count)), Plan::following(&ends, self.metadata))
+    }
+}
+
+/// Merges partitions by the running maximum of their timestamps. That keeps the offset order within a partition, even if its timestamps are
+/// out of order.
+struct ByTime {
+    partitions: Vec<(TopicPartition, VecDeque<OwnedRecord>)>,
+    /// The running maximum at the first record of each non-empty partition, and that partition's index.
+    heads: BinaryHeap<Reverse<(i64, usize)>>,
+}
+
+impl ByTime {
+    fn new(partitions: Vec<(TopicPartition, VecDeque<OwnedRecord>)>) -> ByTime {
+        let heads = partitions.iter().enumerate().filter_map(|(index, (_, records))| Some(Reverse((records.front()?.timestamp, index))));
+        ByTime { heads: heads.collect(), partitions }
+    }
+}
+
+impl Iterator for ByTime {
+    type Item = (TopicPartition, OwnedRecord);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let Reverse((max_time, index)) = self.heads.pop()?;
+        let (tp, records) = &mut self.partitions[index];
+        let record = records.pop_front()?;
+        if let Some(next) = records.front() {
+            self.heads.push(Reverse((max_time.max(next.timestamp), index)));
         }
-        all.sort_by(|a, b| (a.0, &a.1, a.2.offset).cmp(&(b.0, &b.1, b.2.offset)));
-        let newest = all.split_off(all.len().saturating_sub(self.count));
-        (newest.into_iter().map(|(_, tp, record)| (tp, record)).collect(), Plan::following(&ends, self.metadata))
+        Some((tp.clone(), record))
     }
 }
 
@@ -213,10 +243,11 @@ impl Reader<'_> {
                 return ControlFlow::Break(());
             }
             if self.printer.matches(fetched, record) {
-                window.pending.push_back(OwnedRecord::copy(fetched, record));
-                if window.pending.len() > search.count {
+                let record = OwnedRecord::copy(fetched, record, window.pending.back());
+                if window.pending.len() >= search.count {
                     window.pending.pop_front();
                 }
+                window.pending.push_back(record);
             }
             ControlFlow::Continue(())
         })?;
@@ -243,7 +274,7 @@ mod tests {
         while let Some(ranges) = Some(search.next_ranges()).filter(|ranges| !ranges.is_empty()) {
             for (tp, range) in ranges {
                 let records =
-                    (range.start.get()..range.end.get()).map(|offset| OwnedRecord::empty(offset, time_of(tp.partition.get(), offset)));
+                    (range.start.get()..range.end.get()).map(|offset| OwnedRecord::sample(offset, time_of(tp.partition.get(), offset), 0));
                 search.partitions.get_mut(&tp).unwrap().pending.extend(records.inspect(|_| read_count += 1));
                 search.finish_window(&tp);
             }
@@ -253,7 +284,7 @@ mod tests {
         let all = (0..500).flat_map(|partition| (0..2_000).map(move |offset| sort_key(partition, offset)));
         let mut all: Vec<_> = all.collect();
         all.sort_unstable();
-        let found = search.finish().0.into_iter().map(|(tp, record)| sort_key(tp.partition.get(), record.offset.get()));
+        let found = search.finish().0.map(|(tp, record)| sort_key(tp.partition.get(), record.offset.get()));
         assert_eq!(found.collect::<Vec<_>>(), all.split_off(all.len() - 1_000));
         read_count
     }
