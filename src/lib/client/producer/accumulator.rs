@@ -250,15 +250,7 @@ impl Accumulator {
 
     /// Returns the options of a new batch. `otherwise` is the codec if `compression.type` sets none.
     pub(super) fn options(&self, otherwise: Compression) -> BatchOptions {
-        let (compression, level) = match self.config.codec() {
-            Codec::None => (otherwise, None),
-            Codec::Gzip(level) => (Compression::Gzip, level),
-            Codec::Snappy => (Compression::Snappy, None),
-            Codec::Lz4 => (Compression::Lz4, None),
-            Codec::Zstd(level) => (Compression::Zstd, level),
-        };
-        // With this limit, an oversized record never fits into an open batch, so only `push_opening` has to check for one.
-        BatchOptions { compression, level, bytes_max: self.config.batch_bytes.min(self.config.request_bytes_max) }
+        batch_options(&self.config, otherwise)
     }
 
     /// Appends a record to its partition's open batch, or to a new one.
@@ -555,9 +547,22 @@ impl PartitionQueue {
 
 /// Estimates a record's encoded size.
 #[inline]
-fn record_len(record: &NewRecord<'_>) -> usize {
+pub(super) fn record_len(record: &NewRecord<'_>) -> usize {
     let headers: usize = record.headers.iter().map(|header| 10 + header.key.len() + header.value.map_or(0, <[u8]>::len)).sum();
     32 + record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) + headers
+}
+
+/// See [`Accumulator::options`].
+pub(super) fn batch_options(config: &ProducerConfig, otherwise: Compression) -> BatchOptions {
+    let (compression, level) = match config.codec() {
+        Codec::None => (otherwise, None),
+        Codec::Gzip(level) => (Compression::Gzip, level),
+        Codec::Snappy => (Compression::Snappy, None),
+        Codec::Lz4 => (Compression::Lz4, None),
+        Codec::Zstd(level) => (Compression::Zstd, level),
+    };
+    // With this limit, an oversized record never fits into an open batch, so only `push_opening` has to check for one.
+    BatchOptions { compression, level, bytes_max: config.batch_bytes.min(config.request_bytes_max) }
 }
 
 #[cfg(test)]

@@ -12,9 +12,12 @@ mod partitioner;
 mod responses;
 mod send_state;
 mod sender;
+#[cfg(feature = "console")]
+mod size;
 mod transaction;
 mod unacknowledged;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -109,6 +112,7 @@ pub struct RecordMetadata {
 pub struct RetryStatus {
     last_error: Mutex<Option<ClientError>>,
     stall_cause: Mutex<Option<ClientError>>,
+    missing_topics: Mutex<BTreeSet<TopicName>>,
 }
 
 impl RetryStatus {
@@ -120,6 +124,11 @@ impl RetryStatus {
     /// Returns the cause if records have waited 5 s for a reachable leader or a producer id. Other partitions may be unaffected.
     pub fn stall_cause(&self) -> Option<ClientError> {
         lock(&self.stall_cause).as_ref().map(ClientError::duplicate)
+    }
+
+    /// Returns the topics that have been missing for a second while records wait for them. Those records fail after five seconds.
+    pub fn missing_topics(&self) -> BTreeSet<TopicName> {
+        lock(&self.missing_topics).clone()
     }
 }
 

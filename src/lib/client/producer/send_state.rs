@@ -72,6 +72,11 @@ impl PartitionSendState {
         }
     }
 
+    /// Returns whether the partition has been missing for longer than a script usually takes to delete and create its topic.
+    pub(super) fn stays_missing(&self, now: Instant) -> bool {
+        self.missing_since.is_some_and(|since| now.duration_since(since).as_secs() >= 1)
+    }
+
     /// Returns the topic id that the writer has pinned.
     pub(super) fn pinned(&self) -> Option<TopicId> {
         *lock(&self.queue.pinned)

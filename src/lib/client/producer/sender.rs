@@ -328,6 +328,7 @@ impl Sender {
             wake_at = if self.should_scan(now) { now } else { self.next_scan };
         } else {
             *lock(&self.accumulator.retry_status.stall_cause) = stall_cause;
+            *lock(&self.accumulator.retry_status.missing_topics) = self.missing_topics(now);
         }
         self.add_partitions(to_add);
         // A partition that sent a batch may have more, so the next round starts immediately.
@@ -568,6 +569,12 @@ impl Sender {
             self.fail_partition(tp, now.checked_sub(MISSING_TOPIC_TIMEOUT), &error);
         }
         None
+    }
+
+    fn missing_topics(&self, now: Instant) -> BTreeSet<TopicName> {
+        let cluster = self.client.cluster();
+        let missing = self.active.iter().filter(|tp| self.partitions.get(*tp).is_some_and(|send_state| send_state.stays_missing(now)));
+        missing.filter(|tp| !cluster.topics.contains_key(&tp.topic)).map(|tp| tp.topic.clone()).collect()
     }
 
     /// Returns the cause if a partition's records have waited too long for a reachable leader or a producer id.

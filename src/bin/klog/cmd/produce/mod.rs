@@ -3,6 +3,7 @@
 //! `Source (reads, decodes) → RecordParser (splits, maps) → Sink (applies the flags, encodes, sends) → DeliveryTracker (counts)`
 
 mod command;
+mod deleted_topics;
 mod encoding;
 mod failed_file;
 mod input;
@@ -68,6 +69,10 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     // No input was read before this point, so a signal could terminate the process at once.
     let shutdown = Shutdown::install_fd(out)?;
     session.enter(|| tokio::spawn(warn_when_stalled(session.client.clone(), sink.setback(), tracker.clone(), out)));
+    // A transaction cannot outlive its topic.
+    if options.txn.is_none() {
+        session.enter(|| tokio::spawn(deleted_topics::create_again(session.client.clone(), sink.setback(), options.create.clone(), out)));
+    }
     let started = Instant::now();
     let mut stats = InputStats::default();
     let result = read_inputs(&options, &mut sink, &tracker, &shutdown, &mut stats, out);

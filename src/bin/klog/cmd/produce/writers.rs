@@ -15,9 +15,9 @@ use crate::output::report::count_of;
 use crate::session::Session;
 
 /// How long to wait for the cluster to create a topic automatically.
-const AUTO_CREATE_TIMEOUT: Duration = Duration::from_secs(4);
+pub const AUTO_CREATE_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a failure to open a topic is cached. Someone may create the topic in the meantime.
-const MISSING_TOPIC_BACKOFF: Duration = Duration::from_secs(30);
+pub const MISSING_TOPIC_BACKOFF: Duration = Duration::from_secs(30);
 /// The minimum time between metadata requests for a missing partition, because every record may name one.
 const MISSING_PARTITION_BACKOFF: Duration = Duration::from_secs(1);
 /// A request that fails within this time of the previous failure belongs to the same outage.
