@@ -55,4 +55,21 @@ export async function redriveChecks({ origin, prefix }) {
     await submit("Send 3 records");
     assert.equal(sent(other), "0:k0 0:k5 0:lost");
   });
+
+  await check("a redrive replaces newer state only on request", async () => {
+    const [topic, dead] = ["users", "users-dlt"].map((name) => `${prefix}-${name}`);
+    klog(`topic create ${topic} -p 1 -c cleanup.policy=compact`);
+    klog(`topic create ${dead} -p 2`);
+    produce(topic, [{ key: "k0", value: "old" }, { key: "k0", value: "new" }]);
+    produce(dead, [0, 1].map((partition) => ({ ...deadLetter(topic, 0, 0, "Timeout"), partition })));
+    await open(`${origin}/topics/${dead}/redrive`);
+    await field("Partition").fill("1");
+    await submit("Preview");
+    await shows("#plan", /reading the compacted target .* Holding back 1 record.* no records to send/);
+    await page.check("[name=overwrite]");
+    await submit("Preview");
+    assert.match(await page.textContent("#command"), /-p 1 --overwrite/);
+    await submit("Send 1 record");
+    assert.equal(consume(topic).length, 3);
+  });
 }

@@ -28,7 +28,7 @@ pub use group::CONSUMER_PROTOCOL;
 pub(crate) use crate::wire::consumer_protocol as protocol;
 
 use super::admin::Membership;
-use super::{Client, ClientError, Cluster, CommittedOffset, ErrorCode, GroupMetadata, OffsetSpec};
+use super::{Client, ClientError, Cluster, CommittedOffset, ConsumerConfig, ErrorCode, GroupMetadata, Isolation, OffsetSpec};
 use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs};
 use commit::Commit;
 use fetcher::Fetcher;
@@ -165,7 +165,12 @@ impl Consumer {
     /// Creates a consumer with the client's [`ConsumerConfig`](super::ConsumerConfig) and no partitions. Must be called within a Tokio
     /// runtime.
     pub fn new(client: &Client) -> Consumer {
-        let shared = Arc::new(Shared::new(client.config().consumer.clone()));
+        Consumer::with_isolation(client, client.config().consumer.isolation)
+    }
+
+    /// Like [`Consumer::new`], but ignores the client's `isolation.level`. Use it to read klog's own state.
+    pub(crate) fn with_isolation(client: &Client, isolation: Isolation) -> Consumer {
+        let shared = Arc::new(Shared::new(ConsumerConfig { isolation, ..client.config().consumer.clone() }));
         let fetcher = tokio::spawn(Fetcher::new(client.clone(), Arc::clone(&shared)).run().boxed()).abort_handle();
         Consumer { client: client.clone(), shared, fetcher, group: None }
     }

@@ -2,6 +2,7 @@
 //!
 //! Both steps read the whole range, which can take longer than a handler may. They therefore run as scans that send one chunk.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::http::header;
@@ -25,7 +26,7 @@ use crate::types::{Offset, TopicName};
 
 /// Limits the selection of records. Sending them has no limit, and continues if the tab closes.
 const PLAN_TIME_MAX: Duration = Duration::from_secs(600);
-const FORM_PARAMS: &[&str] = &["in", "q", "from", "to", "target", "again"];
+const FORM_PARAMS: &[&str] = &["in", "q", "partition", "from", "to", "target", "again", "overwrite"];
 
 pub async fn preview(request: &PageRequest) -> Result<Response> {
     topics::find(request).await?;
@@ -34,7 +35,9 @@ pub async fn preview(request: &PageRequest) -> Result<Response> {
         Ok(query) => query.add_redrive_flags(request, command),
         Err(_) => command,
     };
-    let mut context = json!({ "command": command.switch("--again", request.has("again")), "selection": request.query(FORM_PARAMS) });
+    let command = command.flag("-p", request.text("partition").trim());
+    let command = command.switch("--again", request.has("again")).switch("--overwrite", request.has("overwrite"));
+    let mut context = json!({ "command": command, "selection": request.query(FORM_PARAMS) });
     if !request.has("preview") {
         return render::page(request, "redrive", context);
     }
@@ -57,6 +60,7 @@ fn describe(plan: &Redrive) -> Value {
         "counts": Vec::from_iter(plan.counts.iter().map(|count| json!([count.target.as_str(), count.error, count.records]))),
         "records": plan.records(),
         "already_sent": plan.already_sent,
+        "held_back": plan.outcome_before_sending().held_back,
         "ends": Vec::from_iter(plan.ends.iter().map(|end| end.get())),
     })
 }
@@ -75,7 +79,11 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
             let outcome = plan.send(endpoint, None, &mut |_| {}, &warnings).map_err(|error| {
                 PageError::conflict(format!("{error}\nSome records may have been sent. Preview again to see what is left."))
             })?;
-            let lines = [vec![format!("Sent {} from {topic}", count_of(outcome.sent, "record"))], warnings.take()].concat();
+            let mut lines = vec![format!("Sent {} from {topic}", count_of(outcome.sent, "record"))];
+            if outcome.held_back > 0 {
+                lines.push(format!("Held back {} that may replace newer state", count_of(outcome.held_back, "record")));
+            }
+            lines.extend(warnings.take());
             Ok(json!({ "message": lines.join("\n"), "location": format!("/topics/{topic}") }))
         });
         output.send(sent.unwrap_or_else(|error| error.json()).to_string().into_bytes())
@@ -93,9 +101,11 @@ fn with_plan(request: &PageRequest, output: &Output, warnings: &Warnings, use_pl
     let params = RedriveParams {
         topic: query.topic.clone(),
         to: target.map(TopicName::new).transpose().map_err(PageError::invalid)?,
+        partitions: request.number::<u16>("partition")?.map(|partition| BTreeSet::from([i32::from(partition)])),
         range: query.range(),
         ends: Some(ends.ok_or_else(|| PageError::invalid("the plan is malformed: preview it again"))?).filter(|ends| !ends.is_empty()),
         again: request.has("again"),
+        overwrite: request.has("overwrite"),
     };
     let mut config = request.console.operation_config();
     for (key, value) in CLIENT_PROPERTIES {

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use serde_json::Value;
 
 use super::POLL_TIMEOUT;
-use crate::client::{ClientError, Consumer, Event, Position, TopicInfo};
+use crate::client::{ClientError, Consumer, Event, Isolation, Position, TopicInfo};
 use crate::toolkit::offsets::NO_LEADER_TIMEOUT;
 use crate::toolkit::{Endpoint, ToolError, ToolErrorKind};
 use crate::types::TopicPartition;
@@ -35,11 +35,12 @@ pub fn check_schema_conflicts(
     let unreadable = |error: ClientError, side: &str| {
         ToolError::from(error).context(format!("cannot read the {side} to check topic '{SCHEMAS_TOPIC}' for conflicting schemas"))
     };
-    let existing = read(to, target).map_err(|error| unreadable(error, "target"))?;
+    // The registry's state is its committed records, whatever isolation level the user has chosen for the copy.
+    let existing = read(to, target, Isolation::ReadCommitted).map_err(|error| unreadable(error, "target"))?;
     if existing.is_empty() {
         return Ok(());
     }
-    let incoming = read(from, source).map_err(|error| unreadable(error, "source"))?;
+    let incoming = read(from, source, from.client.config().consumer.isolation).map_err(|error| unreadable(error, "source"))?;
     let Some(conflict) = first_conflict(&incoming, &existing) else { return Ok(()) };
     let message =
         format!("cannot copy into topic '{SCHEMAS_TOPIC}': the source would overwrite {conflict} in the target's schema registry");
@@ -83,15 +84,14 @@ fn id_of(content: &str) -> &str {
 }
 
 /// Reads a topic to its end and returns its `SCHEMA` records.
-fn read(endpoint: Endpoint<'_>, topic: &TopicInfo) -> Result<Vec<SchemaRecord>, ClientError> {
+fn read(endpoint: Endpoint<'_>, topic: &TopicInfo, isolation: Isolation) -> Result<Vec<SchemaRecord>, ClientError> {
     let tps: Vec<TopicPartition> = topic.partitions.iter().map(|partition| topic.tp(partition)).collect();
-    let isolation = endpoint.client.config().consumer.isolation;
     let mut ends = endpoint.watermarks_at(&tps, isolation)?.require_all()?;
     let mut starts = Vec::new();
     for tp in &tps {
         starts.push((tp.clone(), ends.of(tp).map_or(Position::Earliest, |(start, _)| Position::At(start))));
     }
-    let mut consumer = endpoint.enter(|| Consumer::new(endpoint.client));
+    let mut consumer = endpoint.enter(|| Consumer::with_isolation(endpoint.client, isolation));
     endpoint.wait(consumer.assign_more(&starts, &endpoint.client.cluster()))?;
     consumer.set_retry_timeout(Some(NO_LEADER_TIMEOUT));
     let mut records = Vec::new();

@@ -1,10 +1,10 @@
-//! Parses the error headers that Spring Kafka, Kafka Connect, Kafka Streams (KIP-1034) and share groups (KIP-1191) add to a dead letter.
+//! Parses the error headers that Spring, Quarkus, Kafka Connect, Kafka Streams (KIP-1034) and share groups (KIP-1191) add to a dead letter.
 
 use crate::client::Header;
 use crate::toolkit::format::record::HeaderView;
 
-/// The prefixes of all headers that describe a failure, and not the record.
-const ERROR_PREFIXES: [&[u8]; 10] = [
+/// The prefixes of headers that describe a failure, and not the record.
+const ERROR_PREFIXES: [&[u8]; 11] = [
     b"kafka_dlt-",
     b"__connect.errors.",
     b"__streams.errors.",
@@ -15,6 +15,16 @@ const ERROR_PREFIXES: [&[u8]; 10] = [
     b"kafka_deliveryAttempt",
     b"retry_topic-",
     b"springDeserializerException",
+    b"deserialization-failure-",
+];
+/// The error headers of Spring Cloud Stream and Quarkus that [`field_of`] does not know. Applications use their prefixes too.
+const OTHER_ERROR_HEADERS: [&[u8]; 6] = [
+    b"x-original-timestamp",
+    b"x-original-timestamp-type",
+    b"x-exception-message",
+    b"x-exception-stacktrace",
+    b"dead-letter-reason",
+    b"dead-letter-cause",
 ];
 
 /// The error headers of a record's last failure. The values are not validated.
@@ -35,6 +45,9 @@ pub enum Framework {
     Spring,
     /// Spring's `@RetryableTopic`, which has its own header names.
     SpringRetry,
+    SpringCloudStream,
+    /// SmallRye Reactive Messaging, which Quarkus uses.
+    Quarkus,
     Connect,
     Streams,
     ShareGroup,
@@ -49,9 +62,10 @@ enum Field {
 }
 
 impl<'a> ErrorHeaders<'a> {
-    /// Each failure appends its headers, so the last one of each name wins, and the framework that named a topic last.
+    /// Each failure appends its headers, so the last one of each name wins, and the framework that named a topic last. Only Quarkus
+    /// puts its headers in front of the earlier ones.
     pub fn parse(headers: impl Iterator<Item = Header<'a>>) -> ErrorHeaders<'a> {
-        let mut all = [ErrorHeaders::default(); 5];
+        let mut all = [ErrorHeaders::default(); 7];
         let mut last = None;
         for header in headers {
             let Some((framework, field)) = field_of(header.key) else { continue };
@@ -59,12 +73,15 @@ impl<'a> ErrorHeaders<'a> {
                 last = Some(framework);
             }
             let found = &mut all[framework as usize];
-            match field {
-                Field::Topic => found.topic = header.value,
-                Field::Partition => found.partition = header.value,
-                Field::Offset => found.offset = header.value,
-                Field::Error => found.error = header.value,
-                Field::Cause => found.cause = header.value,
+            let slot = match field {
+                Field::Topic => &mut found.topic,
+                Field::Partition => &mut found.partition,
+                Field::Offset => &mut found.offset,
+                Field::Error => &mut found.error,
+                Field::Cause => &mut found.cause,
+            };
+            if framework != Framework::Quarkus || slot.is_none() {
+                *slot = header.value;
             }
         }
         last.map_or_else(ErrorHeaders::default, |framework| ErrorHeaders { framework: last, ..all[framework as usize] })
@@ -77,7 +94,7 @@ impl<'a> ErrorHeaders<'a> {
 }
 
 fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
-    use Framework::{Connect, ShareGroup, Spring, SpringRetry, Streams};
+    use Framework::{Connect, Quarkus, ShareGroup, Spring, SpringCloudStream, SpringRetry, Streams};
     Some(match name {
         b"kafka_dlt-original-topic" => (Spring, Field::Topic),
         b"kafka_dlt-original-partition" => (Spring, Field::Partition),
@@ -89,6 +106,15 @@ fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
         b"kafka_original-offset" => (SpringRetry, Field::Offset),
         b"kafka_exception-fqcn" | b"kafka_key-exception-fqcn" => (SpringRetry, Field::Error),
         b"kafka_exception-cause-fqcn" => (SpringRetry, Field::Cause),
+        b"x-original-topic" => (SpringCloudStream, Field::Topic),
+        b"x-original-partition" => (SpringCloudStream, Field::Partition),
+        b"x-original-offset" => (SpringCloudStream, Field::Offset),
+        b"x-exception-fqcn" => (SpringCloudStream, Field::Error),
+        b"dead-letter-topic" => (Quarkus, Field::Topic),
+        b"dead-letter-partition" => (Quarkus, Field::Partition),
+        b"dead-letter-offset" => (Quarkus, Field::Offset),
+        b"dead-letter-exception-class-name" => (Quarkus, Field::Error),
+        b"dead-letter-cause-class-name" => (Quarkus, Field::Cause),
         b"__connect.errors.topic" => (Connect, Field::Topic),
         b"__connect.errors.partition" => (Connect, Field::Partition),
         b"__connect.errors.offset" => (Connect, Field::Offset),
@@ -107,7 +133,7 @@ fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
 
 /// Returns whether a redrive removes the header.
 pub fn is_error_header(name: &[u8]) -> bool {
-    matches!(name, [b'k' | b'_' | b'r' | b's', ..]) && ERROR_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    field_of(name).is_some() || OTHER_ERROR_HEADERS.contains(&name) || ERROR_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns whether the headers name an original topic.
@@ -115,9 +141,10 @@ pub fn is_dead_letter(headers: &[HeaderView<'_>]) -> bool {
     headers.iter().any(|header| matches!(field_of(header.name), Some((_, Field::Topic))))
 }
 
-/// Returns the number in one of the headers that Spring Kafka writes in binary.
+/// Returns the number in one of the headers that Spring writes in binary.
 pub fn binary_number(header: &HeaderView<'_>) -> Option<i64> {
-    let name = header.name.strip_prefix(b"kafka_dlt-").or_else(|| header.name.strip_prefix(b"kafka_")).unwrap_or(header.name);
+    let name =
+        [&b"kafka_dlt-"[..], b"kafka_", b"x-"].into_iter().find_map(|prefix| header.name.strip_prefix(prefix)).unwrap_or(header.name);
     match name {
         b"original-partition"
         | b"original-offset"

@@ -85,7 +85,7 @@ impl Ledger {
         let watermarks = endpoint.watermarks_at(std::slice::from_ref(&self.tp), Isolation::ReadCommitted)?.require_all()?;
         let (start, stable) = watermarks.of(&self.tp).unwrap_or_default();
         let ranges = Ranges::from([(self.tp.clone(), start..end.unwrap_or(stable))]);
-        read_records(endpoint, ranges, reporter, &mut |fetched, record| {
+        read_records(endpoint, ranges, Isolation::ReadCommitted, reporter, &mut |fetched, record| {
             let Some(value) = record.value else { return Ok(()) };
             self.add_record(record.key.unwrap_or_default(), value).ok_or_else(|| {
                 cannot_redrive(format!("{}, offset {}: not a list of redriven offsets", fetched.tp(), record.offset))
@@ -147,6 +147,19 @@ impl OffsetSet {
             Some(last) if last.end == range.start => last.end = range.end,
             Some(_) | None => self.0.push(range),
         }
+    }
+
+    /// Removes sorted offsets, which must all be in the set.
+    pub fn remove(&mut self, offsets: &[Offset]) {
+        let mut offsets = offsets.iter().peekable();
+        for mut range in std::mem::take(&mut self.0) {
+            while let Some(offset) = offsets.next_if(|offset| **offset < range.end) {
+                self.0.push(range.start..*offset);
+                range.start = offset.next();
+            }
+            self.0.push(range);
+        }
+        self.0.retain(|range| !range.is_empty());
     }
 
     /// Returns the non-empty intersections with `bounds`.

@@ -5,22 +5,27 @@
 
 mod headers;
 mod ledger;
+mod newer_state;
 mod originals;
 mod plan;
 mod send;
+mod target;
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use super::format::offset_expr::OffsetRange;
 use super::format::text::excerpt;
 use super::range_reader::{RangeEvent, RangeReader, Ranges};
 use super::{Endpoint, Reporter, ToolError, ToolErrorKind, offsets};
-use crate::client::{Consumer, ConsumerRecord, Fetched, TopicInfo};
+use crate::client::{Consumer, ConsumerRecord, Fetched, Isolation, TopicInfo};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use headers::ErrorHeaders;
 pub use headers::{binary_number, is_dead_letter};
 pub use ledger::LEDGER_PREFIX;
 use ledger::OffsetSet;
+use newer_state::{LetterId, NewerState};
+use target::Target;
 
 /// Which dead letters to send, and where.
 #[derive(Clone, Debug)]
@@ -29,26 +34,36 @@ pub struct RedriveParams {
     pub topic: TopicName,
     /// The target of all records. `None` sends each to the topic in its headers.
     pub to: Option<TopicName>,
+    /// The partitions to read. `None` means all.
+    pub partitions: Option<BTreeSet<i32>>,
     /// The offsets or times to read.
     pub range: OffsetRange,
     /// The [`Redrive::ends`] of an earlier plan. Later records are then left out.
     pub ends: Option<Vec<Offset>>,
     /// Whether to include the records that earlier runs have sent.
     pub again: bool,
+    /// Whether to send the records that may replace newer state in a compacted target.
+    pub overwrite: bool,
 }
 
-/// A checked selection of dead letters. The client must have the [`CLIENT_PROPERTIES`](super::copy::CLIENT_PROPERTIES) of a copy.
+/// A checked selection of dead letters. The client must have the [`CLIENT_PROPERTIES`](super::copy::CLIENT_PROPERTIES) of a copy, except
+/// that its isolation level is free: it applies only to dead letters and originals.
 #[derive(Debug)]
 pub struct Redrive {
     /// The records to send, sorted by target and then by decreasing count.
     pub counts: Vec<RedriveCount>,
     /// The number of records in the range that earlier runs have sent, whether or not they match the filter.
     pub already_sent: u64,
+    /// The number of records that may replace newer state. `counts` includes them only with [`RedriveParams::overwrite`].
+    pub outdated: u64,
+    /// The topics that are read besides the dead-letter topic and its ledger, sorted.
+    pub also_read: Vec<TopicName>,
     /// The offset before which the plan ends, by partition index.
     pub ends: Vec<Offset>,
     params: RedriveParams,
     source: TopicInfo,
-    targets: Vec<TopicInfo>,
+    targets: Vec<Target>,
+    newer_state: NewerState,
     /// By partition index. The sets may include offsets without a record.
     selected: Vec<OffsetSet>,
 }
@@ -71,6 +86,8 @@ pub struct RedriveOutcome {
     pub sent: u64,
     /// [`Redrive::already_sent`], plus the records that another run has sent since the plan was made.
     pub already_sent: u64,
+    /// The number of records that were not sent because they may replace newer state.
+    pub held_back: u64,
     /// False if the run was cancelled.
     pub is_complete: bool,
 }
@@ -81,6 +98,12 @@ impl Redrive {
         self.counts.iter().map(|count| count.records).sum()
     }
 
+    /// Returns the outcome of a run that sends nothing.
+    pub fn outcome_before_sending(&self) -> RedriveOutcome {
+        let held_back = if self.params.overwrite { 0 } else { self.outdated };
+        RedriveOutcome { sent: 0, already_sent: self.already_sent, held_back, is_complete: true }
+    }
+
     /// Returns the name of a dead letter's target, which may be invalid.
     fn target_name<'a>(&'a self, errors: &ErrorHeaders<'a>) -> Option<&'a [u8]> {
         self.params.to.as_ref().map(|to| to.as_str().as_bytes()).or(errors.topic)
@@ -89,7 +112,7 @@ impl Redrive {
     /// Returns the index in `targets`.
     fn target_index(&self, errors: &ErrorHeaders<'_>) -> Option<usize> {
         let name = self.target_name(errors)?;
-        self.targets.iter().position(|target| target.name.as_str().as_bytes() == name)
+        self.targets.iter().position(|target| target.info.name.as_str().as_bytes() == name)
     }
 }
 
@@ -107,6 +130,23 @@ fn recorded_partition(errors: &ErrorHeaders<'_>, target: &TopicInfo) -> Result<O
         }
         partition => Ok(partition),
     }
+}
+
+/// Removes sorted dead letters from a selection, and returns how many of them it had.
+fn remove_letters(selected: &mut [OffsetSet], letters: &[LetterId]) -> u64 {
+    let mut removed = 0;
+    for letters in letters.chunk_by(|a, b| a.partition == b.partition) {
+        let set = &mut selected[letters[0].partition];
+        let offsets: Vec<Offset> = letters.iter().map(|letter| letter.offset).filter(|offset| set.contains(*offset)).collect();
+        removed += offsets.len() as u64;
+        set.remove(&offsets);
+    }
+    removed
+}
+
+/// Returns whether a topic holds the state of a broker, a registry or klog. A redrive neither copies from nor writes to such a topic.
+fn is_reserved(name: &TopicName) -> bool {
+    name.as_str().starts_with("__") || name.as_str() == "_schemas"
 }
 
 fn cannot_redrive(message: impl Into<String>) -> ToolError {
@@ -132,8 +172,14 @@ type RecordVisitor<'a> = dyn FnMut(&Fetched, &ConsumerRecord<'_>) -> Result<(), 
 type FetchVisitor<'a> = dyn FnMut(&Fetched, Offset) -> Result<(), ToolError> + 'a;
 
 /// Visits the records of the ranges until `visit` fails.
-fn read_records(endpoint: Endpoint<'_>, ranges: Ranges, reporter: &dyn Reporter, visit: &mut RecordVisitor<'_>) -> Result<(), ToolError> {
-    let mut consumer = endpoint.enter(|| Consumer::new(endpoint.client));
+fn read_records(
+    endpoint: Endpoint<'_>,
+    ranges: Ranges,
+    isolation: Isolation,
+    reporter: &dyn Reporter,
+    visit: &mut RecordVisitor<'_>,
+) -> Result<(), ToolError> {
+    let mut consumer = endpoint.enter(|| Consumer::with_isolation(endpoint.client, isolation));
     read_fetches(endpoint, &mut consumer, ranges, reporter, &mut |fetched, end| {
         offsets::warn_discontinuity(reporter, fetched, Some(end));
         let flow = fetched.for_each(|record| {

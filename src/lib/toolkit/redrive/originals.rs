@@ -1,19 +1,22 @@
 //! Fetches the record that a dead letter refers to, if the dead letter is not a complete copy.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{ControlFlow, Range};
 
-use super::headers::{ErrorHeaders, Framework, number};
-use super::read_fetches;
-use crate::client::{Consumer, ConsumerRecord, Header, Isolation};
+use super::headers::{ErrorHeaders, Framework, is_error_header, number};
+use super::{is_reserved, missing_original, read_fetches};
+use crate::client::{Consumer, ConsumerRecord, Header, Isolation, NewRecord, TimestampType};
 use crate::toolkit::range_reader::Ranges;
+use crate::toolkit::topic_config::{try_describe, value_in};
 use crate::toolkit::{Endpoint, Reporter, ToolError};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition, WallMs};
 
 /// The oldest windows are dropped while the cache is larger than this.
 const CACHE_BYTES_MAX: usize = 64 << 20;
-/// A record that is this much newer than its dead letter cannot be the original. A smaller difference may be clock skew.
+/// A record that was appended this long after a dead letter cannot be its original. A smaller difference may be clock skew.
 const CLOCK_SKEW_MS_MAX: i64 = 60_000;
+/// Kafka's default for `message.timestamp.after.max.ms`, which is assumed if the broker does not report that config.
+const DEFAULT_AHEAD_MS_MAX: i64 = 3_600_000;
 
 /// A cache of fetched records. Dead letters mostly refer to ascending offsets, so one fetch serves many.
 pub struct Originals<'a> {
@@ -23,6 +26,8 @@ pub struct Originals<'a> {
     /// The offsets that each partition had at its first lookup, or why it cannot be read.
     logs: Vec<(TopicPartition, Result<Range<Offset>, String>)>,
     windows: VecDeque<Window>,
+    /// How far ahead of the broker's clock a producer may stamp a record, by topic.
+    ahead_ms_max: BTreeMap<TopicName, i64>,
 }
 
 /// The records of one fetch.
@@ -36,6 +41,7 @@ struct Window {
 pub struct Original {
     offset: Offset,
     pub timestamp: Option<WallMs>,
+    timestamp_type: TimestampType,
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
     headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
@@ -52,10 +58,46 @@ pub enum Contents<'a> {
     Missing(String),
 }
 
+/// What is sent for a dead letter.
+pub struct Payload<'a> {
+    key: Option<&'a [u8]>,
+    value: Option<&'a [u8]>,
+    headers: Vec<Header<'a>>,
+}
+
+impl<'a> Contents<'a> {
+    /// Returns the key, the value and the user headers. Fails if the original is needed and unavailable.
+    pub fn payload(&self, letter: &ConsumerRecord<'a>) -> Result<Payload<'a>, ToolError> {
+        let mut payload = match *self {
+            Contents::Own | Contents::OwnWithoutHeaders => {
+                Payload { key: letter.key, value: letter.value, headers: letter.headers.collect() }
+            }
+            Contents::Original(original) => {
+                Payload { key: original.key.as_deref(), value: original.value.as_deref(), headers: original.headers().collect() }
+            }
+            Contents::Missing(ref reason) => return Err(missing_original(reason)),
+        };
+        payload.headers.retain(|header| !is_error_header(header.key));
+        Ok(payload)
+    }
+}
+
+impl Payload<'_> {
+    /// The record gets the current time. With its old timestamp, the target could reject it or delete it before it is consumed.
+    pub fn to_record(&self, partition: Option<PartitionIndex>) -> NewRecord<'_> {
+        NewRecord { key: self.key, value: self.value, headers: &self.headers, timestamp: None, partition }
+    }
+}
+
 impl<'a> Originals<'a> {
     pub fn new(endpoint: Endpoint<'a>, reporter: &'a dyn Reporter) -> Originals<'a> {
         let consumer = endpoint.enter(|| Consumer::new(endpoint.client));
-        Originals { endpoint, reporter, consumer, logs: Vec::new(), windows: VecDeque::new() }
+        Originals { endpoint, reporter, consumer, logs: Vec::new(), windows: VecDeque::new(), ahead_ms_max: BTreeMap::new() }
+    }
+
+    /// Returns the topics in which originals were looked up.
+    pub fn topics(&self) -> BTreeSet<&TopicName> {
+        self.logs.iter().filter(|(_, log)| log.is_ok()).map(|(tp, _)| &tp.topic).collect()
     }
 
     /// Looks up the original if the dead letter has only headers, or is from a share group, which never copies the user headers.
@@ -64,12 +106,22 @@ impl<'a> Originals<'a> {
         if !has_only_headers && errors.framework != Some(Framework::ShareGroup) {
             return Ok(Contents::Own);
         }
-        let found = match location(errors) {
+        let location = location(errors);
+        let ahead_ms_max = match &location {
+            Some((tp, _)) if has_only_headers => self.fetch_ahead_ms_max(&tp.topic),
+            Some(_) | None => DEFAULT_AHEAD_MS_MAX,
+        };
+        let found = match location {
+            Some((tp, _)) if is_reserved(&tp.topic) => Err(format!("'{}' is an internal topic", tp.topic)),
             Some((tp, offset)) => self.find(&tp, offset)?.map_err(|reason| format!("{tp}, offset {offset}: {reason}")),
             None => Err("the headers do not name a topic, a partition and an offset".to_owned()),
         };
         let is_too_new = |original: &Original| {
-            original.timestamp.zip(letter.timestamp).is_some_and(|(own, letter)| own.0.saturating_sub(letter.0) > CLOCK_SKEW_MS_MAX)
+            let allowed_ms = match original.timestamp_type {
+                TimestampType::CreateTime => ahead_ms_max.saturating_add(CLOCK_SKEW_MS_MAX),
+                TimestampType::LogAppendTime => CLOCK_SKEW_MS_MAX,
+            };
+            original.timestamp.zip(letter.timestamp).is_some_and(|(own, letter)| own.0.saturating_sub(letter.0) > allowed_ms)
         };
         Ok(match found {
             Ok(original) if has_only_headers && is_too_new(original) => {
@@ -81,6 +133,16 @@ impl<'a> Originals<'a> {
             Err(reason) if has_only_headers => Contents::Missing(reason),
             Ok(_) | Err(_) => Contents::OwnWithoutHeaders,
         })
+    }
+
+    fn fetch_ahead_ms_max(&mut self, topic: &TopicName) -> i64 {
+        if let Some(known) = self.ahead_ms_max.get(topic) {
+            return *known;
+        }
+        let configs = try_describe(self.endpoint, [topic]).pop().flatten().unwrap_or_default();
+        let limit = value_in(&configs, "message.timestamp.after.max.ms").and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_AHEAD_MS_MAX);
+        self.ahead_ms_max.insert(topic.clone(), limit);
+        limit
     }
 
     /// The inner error is the reason why the record is unavailable. The outer error may be transient.
@@ -148,6 +210,7 @@ impl Original {
         Original {
             offset: record.offset,
             timestamp: record.timestamp,
+            timestamp_type: record.batch.timestamp_type,
             key: record.key.map(<[u8]>::to_vec),
             value: record.value.map(<[u8]>::to_vec),
             headers: record.headers.map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec))).collect(),

@@ -1,23 +1,33 @@
 //! Selects the dead letters to send, and checks that each of them can be sent.
 
-use super::headers::ErrorHeaders;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::headers::{ErrorHeaders, number};
 use super::ledger::{Ledger, OffsetSet};
+use super::newer_state::{LetterId, NewerState};
 use super::originals::{Contents, Originals};
-use super::{
-    Redrive, RedriveCount, RedriveParams, at_record, cannot_redrive, index_of, missing_original, read_records, recorded_partition,
-};
-use crate::client::{ClientError, ConsumerRecord, Fetched, Isolation, TopicInfo};
+use super::target::Target;
+use super::{Redrive, RedriveCount, RedriveParams, at_record, cannot_redrive, index_of, read_records, recorded_partition, remove_letters};
+use crate::client::{ClientError, ConsumerRecord, ErrorCode, Fetched, Isolation, NewRecord, TopicInfo};
 use crate::toolkit::format::filter::Predicate;
 use crate::toolkit::format::record::{HeaderView, RecordView};
 use crate::toolkit::format::text::{count_of, excerpt};
 use crate::toolkit::range_reader::Ranges;
 use crate::toolkit::time_range::{self, TimeFilter};
-use crate::toolkit::{Endpoint, Reporter, ToolError};
-use crate::types::{Offset, TopicName};
+use crate::toolkit::{Endpoint, Reporter, ToolError, offsets};
+use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 /// Once there are this many counts, new errors are counted together.
 const COUNTS_MAX: usize = 100;
 const OTHER_ERRORS: &[u8] = b"(other errors)";
+
+/// A plan in the making.
+struct Planner<'a> {
+    plan: Redrive,
+    endpoint: Endpoint<'a>,
+    reporter: &'a dyn Reporter,
+    tally: Tally,
+}
 
 /// What the plan has found so far.
 #[derive(Default)]
@@ -28,6 +38,8 @@ struct Tally {
     moved_keys: u64,
     without_headers: u64,
     newer_originals: u64,
+    /// The number of originals that go to another topic, by their own topic and their target.
+    foreign_originals: BTreeMap<(String, TopicName), u64>,
 }
 
 impl Redrive {
@@ -40,27 +52,39 @@ impl Redrive {
         reporter: &dyn Reporter,
     ) -> Result<Redrive, ToolError> {
         let source = endpoint.wait(endpoint.client.refresh_topic(&params.topic, false))?;
-        let targets = params.to.iter().map(|to| find_target(endpoint, to, &source)).collect::<Result<_, _>>()?;
+        let targets = params.to.iter().map(|to| Target::find(endpoint, to, &source, reporter)).collect::<Result<_, _>>()?;
         let mut ledger = Ledger::of(&source);
         if ledger.exists(endpoint)? {
             ledger.load(endpoint, None, reporter)?;
         }
         let ranges = ranges(endpoint, &params, &source, &ledger, reporter)?;
-        let (times, ends) = (TimeFilter::bounded(params.range), ranges.values().map(|range| range.end).collect());
-        let selected = vec![OffsetSet::default(); source.partitions.len()];
-        let mut plan = Redrive { counts: Vec::new(), already_sent: 0, ends, params, source, targets, selected };
-
-        let (mut originals, mut tally) = (Originals::new(endpoint, reporter), Tally::default());
+        let times = TimeFilter::bounded(params.range);
+        let by_index: Vec<_> =
+            source.partitions.iter().map(|partition| ranges.get(&source.tp(partition)).cloned().unwrap_or_default()).collect();
+        let plan = Redrive {
+            counts: Vec::new(),
+            already_sent: 0,
+            outdated: 0,
+            also_read: Vec::new(),
+            ends: by_index.iter().map(|range| range.end).collect(),
+            selected: vec![OffsetSet::default(); source.partitions.len()],
+            newer_state: NewerState::default(),
+            params,
+            source,
+            targets,
+        };
+        let mut planner = Planner { plan, endpoint, reporter, tally: Tally::default() };
+        let mut originals = Originals::new(endpoint, reporter);
         // The offset after the previous record. A range includes the markers before its record, so that they do not split the set.
-        let mut previous_ends: Vec<Offset> = ranges.values().map(|range| range.start).collect();
-        read_records(endpoint, ranges, reporter, &mut |fetched, record| {
+        let mut previous_ends: Vec<Offset> = by_index.iter().map(|range| range.start).collect();
+        read_records(endpoint, ranges, endpoint.client.config().consumer.isolation, reporter, &mut |fetched, record| {
             let partition = index_of(fetched.tp());
             let start = std::mem::replace(&mut previous_ends[partition], record.offset.next());
             if !times.contains(record.timestamp.map_or(-1, |time| time.0)) {
                 return Ok(());
             }
-            if !plan.params.again && ledger.sent[partition].contains(record.offset) {
-                plan.already_sent += 1;
+            if !planner.plan.params.again && ledger.sent[partition].contains(record.offset) {
+                planner.plan.already_sent += 1;
                 return Ok(());
             }
             let errors = ErrorHeaders::parse(record.headers);
@@ -70,74 +94,150 @@ impl Redrive {
             {
                 return Ok(());
             }
-            plan.check(endpoint, record, &errors, &contents, &mut tally).map_err(|error| at_record(error, fetched.tp(), record.offset))?;
-            plan.selected[partition].push(start..record.offset.next());
+            planner.check(fetched.tp(), record, &errors, &contents).map_err(|error| at_record(error, fetched.tp(), record.offset))?;
+            planner.plan.selected[partition].push(start..record.offset.next());
             Ok(())
         })?;
-
-        tally.warn(reporter);
-        for (target, error, records) in tally.counts {
-            plan.counts.push(RedriveCount { target: plan.targets[target].name.clone(), error: excerpt(&error), records });
-        }
-        plan.counts.sort_unstable_by(|a, b| (&a.target, b.records, &a.error).cmp(&(&b.target, a.records, &b.error)));
-        Ok(plan)
+        planner.name_topics_read(&originals);
+        planner.tally.warn(reporter);
+        planner.find_outdated()?;
+        Ok(planner.finish())
     }
+}
 
+impl Planner<'_> {
     /// Checks and counts a selected record.
     fn check(
         &mut self,
-        endpoint: Endpoint<'_>,
-        record: &ConsumerRecord<'_>,
+        tp: &TopicPartition,
+        letter: &ConsumerRecord<'_>,
         errors: &ErrorHeaders<'_>,
         contents: &Contents<'_>,
-        tally: &mut Tally,
     ) -> Result<(), ToolError> {
-        let index = match self.target_index(errors) {
+        let index = match self.plan.target_index(errors) {
             Some(index) => index,
-            None => self.add_target(endpoint, errors)?,
+            None => self.add_target(errors)?,
         };
-        let key = match contents {
-            Contents::Own => record.key,
-            Contents::OwnWithoutHeaders => {
-                tally.without_headers += 1;
-                record.key
-            }
-            Contents::Original(original) => {
-                tally.newer_originals += u64::from(record.key.or(record.value).is_none() && original.timestamp > record.timestamp);
-                original.key.as_deref()
-            }
-            Contents::Missing(reason) => return Err(missing_original(reason)),
-        };
-        let target = &self.targets[index];
-        if let Some((recorded, key)) = recorded_partition(errors, target)?.zip(key) {
-            let of_key = endpoint.client.config().producer.partitioner.partition_of_key(key, target.partitions.len());
-            tally.moved_keys += u64::from(of_key.is_some_and(|partition| partition != recorded));
+        let target = &self.plan.targets[index];
+        let payload = contents.payload(letter)?;
+        let record = payload.to_record(recorded_partition(errors, &target.info)?);
+        let producer = &self.endpoint.client.config().producer;
+        if let Some(reason) = target.rejection(&record, letter.batch.compression, producer) {
+            let (partition, offset) = (tp.partition, letter.offset);
+            let hint = format!("to send the records around it, use -p {partition} with -o :{offset}, and then with -o {}", offset.next());
+            return Err(cannot_redrive(reason).hint(hint));
         }
-        tally.count(index, errors.error());
+        self.tally.count_contents(letter, errors, contents, &target.info.name);
+        let of_key = record.key.and_then(|key| producer.partitioner.partition_of_key(key, target.info.partitions.len()));
+        self.tally.moved_keys += u64::from(record.partition.zip(of_key).is_some_and(|(recorded, of_key)| recorded != of_key));
+        let count = self.tally.count(index, errors.error());
+        if target.is_compacted {
+            let id = LetterId { partition: index_of(tp), offset: letter.offset, count };
+            let original = errors.offset.and_then(number).and_then(Offset::new);
+            watch_key(&mut self.plan.newer_state, id, &target.info, &record, original, of_key);
+        }
         Ok(())
     }
 
     /// Looks up the topic that the headers name, and returns its index in `targets`.
-    fn add_target(&mut self, endpoint: Endpoint<'_>, errors: &ErrorHeaders<'_>) -> Result<usize, ToolError> {
+    fn add_target(&mut self, errors: &ErrorHeaders<'_>) -> Result<usize, ToolError> {
         const HINT: &str = "choose a topic with --to, or leave such records out with -o, --grep or --jq";
         let name = errors.topic.ok_or_else(|| cannot_redrive("no header names its original topic").hint(HINT))?;
         let name = TopicName::new(&String::from_utf8_lossy(name))
             .map_err(|_| cannot_redrive(format!("its original topic '{}' is not a valid name", excerpt(name))).hint(HINT))?;
-        self.targets.push(find_target(endpoint, &name, &self.source).map_err(|error| match error.client_error() {
+        let target = Target::find(self.endpoint, &name, &self.plan.source, self.reporter).map_err(|error| match error.client_error() {
             None | Some(ClientError::UnknownTopic { .. }) => error.hint(HINT),
             Some(_) => error,
-        })?);
-        Ok(self.targets.len() - 1)
+        })?;
+        self.plan.targets.push(target);
+        Ok(self.plan.targets.len() - 1)
+    }
+
+    /// Anyone who can write a dead letter chooses these topics, so the user must see them.
+    fn name_topics_read(&mut self, originals: &Originals<'_>) {
+        let with_originals = originals.topics();
+        for topic in &with_originals {
+            self.reporter.info(&format!("reading originals from topic '{topic}', which the dead letters name"));
+        }
+        let compacted: BTreeSet<&TopicName> = self.plan.newer_state.partitions().map(|tp| &tp.topic).collect();
+        for topic in &compacted {
+            self.reporter.info(&format!("reading the compacted target '{topic}' to look for newer state"));
+        }
+        self.plan.also_read = with_originals.union(&compacted).map(|topic| (*topic).clone()).collect();
+    }
+
+    /// Counts the records that would replace newer state, and deselects them unless that is allowed.
+    fn find_outdated(&mut self) -> Result<(), ToolError> {
+        const UNCHECKED: &str = "cannot check a compacted target for newer state";
+        let overwrites = self.plan.params.overwrite;
+        let is_denied = |error: &ToolError| error.client_error().and_then(ClientError::code) == Some(ErrorCode::TopicAuthorizationFailed);
+        let outdated = match self.plan.newer_state.scan(self.endpoint, self.reporter) {
+            Ok(outdated) => outdated,
+            Err(error) if is_denied(&error) && overwrites => {
+                self.reporter.warn(&format!("{UNCHECKED}: {error}"));
+                Vec::new()
+            }
+            Err(error) if is_denied(&error) => {
+                return Err(error.context(UNCHECKED).hint("get 'read' on the target, or send without the check with --overwrite"));
+            }
+            Err(error) => return Err(error.context(UNCHECKED)),
+        };
+        self.plan.outdated = outdated.len() as u64;
+        let mut by_target: BTreeMap<usize, u64> = BTreeMap::new();
+        for id in &outdated {
+            let (target, _, records) = &mut self.tally.counts[id.count];
+            *by_target.entry(*target).or_default() += 1;
+            if !overwrites {
+                *records -= 1;
+            }
+        }
+        for (target, records) in by_target {
+            let name = &self.plan.targets[target].info.name;
+            let action = if overwrites { "sending anyway" } else { "holding back" };
+            let records = count_of(records, "record");
+            self.reporter.warn(&format!("{records}: the key has a value or a tombstone in '{name}' that may be newer; {action}"));
+        }
+        if !overwrites {
+            remove_letters(&mut self.plan.selected, &outdated);
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> Redrive {
+        let mut plan = self.plan;
+        for (target, error, records) in self.tally.counts.into_iter().filter(|(_, _, records)| *records > 0) {
+            plan.counts.push(RedriveCount { target: plan.targets[target].info.name.clone(), error: excerpt(&error), records });
+        }
+        plan.counts.sort_unstable_by(|a, b| (&a.target, b.records, &a.error).cmp(&(&b.target, a.records, &b.error)));
+        plan
     }
 }
 
 impl Tally {
-    fn count(&mut self, target: usize, error: &[u8]) {
-        let is_full = self.counts.len() >= COUNTS_MAX;
-        match self.counts.iter_mut().find(|(known, known_error, _)| *known == target && known_error == error) {
-            Some((_, _, records)) => *records += 1,
-            None if is_full && error != OTHER_ERRORS => self.count(target, OTHER_ERRORS),
-            None => self.counts.push((target, error.to_vec(), 1)),
+    /// Counts a record, and returns the index of its count.
+    fn count(&mut self, target: usize, error: &[u8]) -> usize {
+        let index = match self.counts.iter().position(|(known, known_error, _)| *known == target && known_error == error) {
+            Some(index) => index,
+            None if self.counts.len() >= COUNTS_MAX && error != OTHER_ERRORS => return self.count(target, OTHER_ERRORS),
+            None => {
+                self.counts.push((target, error.to_vec(), 0));
+                self.counts.len() - 1
+            }
+        };
+        self.counts[index].2 += 1;
+        index
+    }
+
+    fn count_contents(&mut self, letter: &ConsumerRecord<'_>, errors: &ErrorHeaders<'_>, contents: &Contents<'_>, target: &TopicName) {
+        match contents {
+            Contents::Own | Contents::Missing(_) => {}
+            Contents::OwnWithoutHeaders => self.without_headers += 1,
+            Contents::Original(original) => {
+                self.newer_originals += u64::from(letter.key.or(letter.value).is_none() && original.timestamp > letter.timestamp);
+                if let Some(topic) = errors.topic.filter(|topic| *topic != target.as_str().as_bytes()) {
+                    *self.foreign_originals.entry((String::from_utf8_lossy(topic).into_owned(), target.clone())).or_default() += 1;
+                }
+            }
         }
     }
 
@@ -150,10 +250,32 @@ impl Tally {
         for (count, text) in warnings.into_iter().filter(|(count, _)| *count > 0) {
             reporter.warn(&format!("{}: {text}", count_of(count, "record")));
         }
+        for ((topic, target), count) in &self.foreign_originals {
+            reporter.warn(&format!("{}: copying the original from topic '{topic}' to '{target}'", count_of(*count, "record")));
+        }
     }
 }
 
-/// Fixes the range of every partition.
+/// Registers a record for a compacted target with each partition that may hold the state of its key.
+fn watch_key(
+    state: &mut NewerState,
+    id: LetterId,
+    target: &TopicInfo,
+    record: &NewRecord<'_>,
+    original: Option<Offset>,
+    of_key: Option<PartitionIndex>,
+) {
+    let mut partitions: BTreeSet<PartitionIndex> = record.partition.into_iter().chain(of_key).collect();
+    if partitions.is_empty() {
+        partitions.extend(target.partitions.iter().map(|partition| partition.index));
+    }
+    for partition in partitions {
+        let original = original.filter(|_| record.partition == Some(partition));
+        state.add(id, TopicPartition { topic: target.name.clone(), partition }, original, record.key.unwrap_or_default(), record.value);
+    }
+}
+
+/// Fixes the range of every selected partition.
 fn ranges(
     endpoint: Endpoint<'_>,
     params: &RedriveParams,
@@ -161,7 +283,9 @@ fn ranges(
     ledger: &Ledger,
     reporter: &dyn Reporter,
 ) -> Result<Ranges, ToolError> {
-    let tps: Vec<_> = source.partitions.iter().map(|partition| source.tp(partition)).collect();
+    let mut tps = endpoint.wait(offsets::list_partitions(endpoint.client, source.name.as_str(), params.partitions.as_ref()))?;
+    // The topic may have grown since `source` was fetched.
+    tps.retain(|tp| source.partition(tp.partition).is_some());
     let written = endpoint.watermarks(&tps)?.require_all()?;
     for (tp, end) in written.end_offsets() {
         if let Some(sent) = ledger.sent[index_of(&tp)].span().filter(|sent| sent.end > end) {
@@ -177,19 +301,6 @@ fn ranges(
         ranges.iter_mut().for_each(|(tp, range)| range.end = range.end.min(ends.get(index_of(tp)).copied().unwrap_or_default()));
     }
     Ok(ranges)
-}
-
-/// Fetches the metadata of a topic that records may be sent to. Never creates the topic.
-fn find_target(endpoint: Endpoint<'_>, name: &TopicName, source: &TopicInfo) -> Result<TopicInfo, ToolError> {
-    let internal = || cannot_redrive(format!("the target '{name}' is an internal topic"));
-    if *name == source.name {
-        return Err(cannot_redrive(format!("the target '{name}' is the dead-letter topic itself")));
-    }
-    if name.as_str().starts_with("__") || name.as_str() == "_schemas" {
-        return Err(internal());
-    }
-    let target = endpoint.wait(endpoint.client.refresh_topic(name, false))?;
-    if target.internal { Err(internal()) } else { Ok(target) }
 }
 
 fn passes(filter: &mut Predicate<'_>, fetched: &Fetched, record: &ConsumerRecord<'_>, contents: &Contents<'_>) -> Result<bool, ToolError> {

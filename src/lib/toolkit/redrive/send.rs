@@ -4,11 +4,11 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use super::headers::{ErrorHeaders, is_error_header};
-use super::ledger::Ledger;
-use super::originals::{Contents, Originals};
-use super::{Redrive, RedriveOutcome, at_record, cannot_redrive, index_of, missing_original, read_records, recorded_partition};
-use crate::client::{ClientError, ConsumerRecord, DeliveryReport, ErrorCode, Header, NewRecord, Producer, TopicWriter};
+use super::headers::ErrorHeaders;
+use super::ledger::{Ledger, OffsetSet};
+use super::originals::Originals;
+use super::{Redrive, RedriveOutcome, at_record, cannot_redrive, index_of, read_records, recorded_partition, remove_letters};
+use crate::client::{ClientError, ConsumerRecord, DeliveryReport, ErrorCode, NewRecord, Producer, TopicWriter};
 use crate::toolkit::copy::stall::StallMonitor;
 use crate::toolkit::copy::{Burst, COMMIT_INTERVAL, push};
 use crate::toolkit::format::text::count_of;
@@ -25,6 +25,8 @@ struct Run<'a> {
     burst: Burst,
     /// One for each target of the plan.
     writers: Vec<TopicWriter>,
+    /// The plan's selection, without the records whose key has gained newer state since.
+    selected: Vec<OffsetSet>,
     ledger: Ledger,
     ledger_writer: TopicWriter,
     originals: Originals<'a>,
@@ -47,12 +49,12 @@ impl Redrive {
         on_progress: &mut dyn FnMut(u64),
         reporter: &dyn Reporter,
     ) -> Result<RedriveOutcome, ToolError> {
-        let outcome = RedriveOutcome { sent: 0, already_sent: self.already_sent, is_complete: true };
+        let outcome = self.outcome_before_sending();
         if self.counts.is_empty() {
             return Ok(outcome);
         }
         // A confirmation prompt may have taken any time.
-        for topic in self.targets.iter().chain([&self.source]) {
+        for topic in self.targets.iter().map(|target| &target.info).chain([&self.source]) {
             if endpoint.wait(endpoint.client.refresh_topic(&topic.name, false))?.id != topic.id {
                 return Err(cannot_redrive(format!("topic '{}' was deleted and recreated after the preview", topic.name)));
             }
@@ -69,8 +71,8 @@ impl Redrive {
         ledger.create(endpoint, &self.source)?;
         let mut writers = Vec::new();
         for target in &self.targets {
-            let mut writer = endpoint.wait(producer.topic(&target.name))?;
-            writer.pin(target.id);
+            let mut writer = endpoint.wait(producer.topic(&target.info.name))?;
+            writer.pin(target.info.id);
             writers.push(writer);
         }
         let mut run = Run {
@@ -80,6 +82,7 @@ impl Redrive {
             stall: StallMonitor::new(endpoint, producer.retry_status(), reporter),
             burst: Burst::default(),
             writers,
+            selected: self.selected.clone(),
             ledger_writer: endpoint.wait(producer.topic(&ledger.tp.topic))?,
             ledger,
             originals: Originals::new(endpoint, reporter),
@@ -118,17 +121,22 @@ impl Run<'_> {
             NewRecord { key: Some(b"-:0:start"), value: Some(b""), partition: Some(self.ledger.tp.partition), ..NewRecord::default() };
         let (_, stored) = self.stall.wait_for_all(self.ledger_writer.send(&start))??;
         self.ledger.load(endpoint, stored.base_offset, reporter)?;
+        if !plan.params.overwrite {
+            let mut outdated = plan.newer_state.clone().scan(endpoint, reporter)?;
+            outdated.retain(|letter| plan.params.again || !self.ledger.sent[letter.partition].contains(letter.offset));
+            self.outcome.held_back += remove_letters(&mut self.selected, &outdated);
+        }
 
-        let spans = plan.source.partitions.iter().zip(&plan.selected);
+        let spans = plan.source.partitions.iter().zip(&self.selected);
         let ranges: Ranges = spans.filter_map(|(partition, selected)| Some((plan.source.tp(partition), selected.span()?))).collect();
-        read_records(endpoint, ranges, reporter, &mut |fetched, record| {
+        read_records(endpoint, ranges, endpoint.client.config().consumer.isolation, reporter, &mut |fetched, record| {
             let partition = index_of(fetched.tp());
             if self.stall.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
                 self.outcome.is_complete = false;
                 return Err(ToolError::new(ToolErrorKind::Cancelled, "interrupted"));
             }
-            if !plan.selected[partition].contains(record.offset) {
-                // The filter has left it out.
+            if !self.selected[partition].contains(record.offset) {
+                // The filter has left it out, or it is held back.
             } else if !plan.params.again && self.ledger.sent[partition].contains(record.offset) {
                 self.outcome.already_sent += 1;
             } else {
@@ -148,21 +156,11 @@ impl Run<'_> {
 
     fn send_record(&mut self, tp: &TopicPartition, record: &ConsumerRecord<'_>) -> Result<(), ToolError> {
         let failed = |error| at_record(error, tp, record.offset);
-        let mut headers: Vec<Header<'_>> = record.headers.collect();
-        let errors = ErrorHeaders::parse(headers.iter().copied());
+        let errors = ErrorHeaders::parse(record.headers);
         let index = self.plan.target_index(&errors).ok_or_else(|| failed(cannot_redrive("it has changed since the preview")))?;
-        let partition = recorded_partition(&errors, &self.plan.targets[index]).map_err(failed)?;
-        let (key, value) = match self.originals.contents(record, &errors)? {
-            Contents::Own | Contents::OwnWithoutHeaders => (record.key, record.value),
-            Contents::Original(original) => {
-                headers = original.headers().collect();
-                (original.key.as_deref(), original.value.as_deref())
-            }
-            Contents::Missing(reason) => return Err(failed(missing_original(&reason))),
-        };
-        headers.retain(|header| !is_error_header(header.key));
-        // The record gets the current time. With its old timestamp, the target could reject it or delete it before it is consumed.
-        let new = NewRecord { key, value, headers: &headers, timestamp: None, partition };
+        let partition = recorded_partition(&errors, &self.plan.targets[index].info).map_err(failed)?;
+        let payload = self.originals.contents(record, &errors)?.payload(record).map_err(failed)?;
+        let new = payload.to_record(partition);
         self.writers[index].set_compression(record.batch.compression);
         push(&mut self.writers[index], (self.producer, &self.stall), &new, tp, record.offset)?;
         self.uncommitted_records += 1;
@@ -173,7 +171,7 @@ impl Run<'_> {
     /// Adds the offsets of the open transaction to the ledger, and commits both.
     fn commit(&mut self) -> Result<(), ToolError> {
         for (partition, passed) in self.uncommitted.iter_mut().enumerate() {
-            let ranges = self.plan.selected[partition].within(passed.clone());
+            let ranges = self.selected[partition].within(passed.clone());
             passed.start = passed.end;
             for (key, value) in self.ledger.add(partition, ranges) {
                 let partition = Some(self.ledger.tp.partition);

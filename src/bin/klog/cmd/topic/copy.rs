@@ -30,13 +30,13 @@ use crate::error::{self, FAILED, Failure, SilentExit};
 use crate::output::report::{count_of, format_size};
 use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
-use crate::session::{self, CommandProperties, Session};
+use crate::session::{self, CommandProperties, Session, SessionConfig};
 
 /// The hint for an existing target.
-const APPEND_HINT: &str = "use --append to add the records to the existing topic";
+const APPEND_HINT: &str = "--append adds all records to the existing topic, and so duplicates any that an earlier run copied";
 /// The hint for an existing target without a checkpoint.
 const NO_CHECKPOINT_HINT: &str = "no earlier run copied into it with this transactional id, or its offsets expired \
-                                  (offsets.retention.minutes); use --append to add all records to the existing topic";
+                                  (offsets.retention.minutes)";
 
 /// The ACLs that copying needs, here and in `klog mirror`.
 pub const COPY_ACLS: &[(Resource, &str)] =
@@ -65,6 +65,8 @@ struct CopyArgs {
     #[arg(long)]
     no_records: bool,
     /// Append to an existing target topic
+    ///
+    /// Records that an earlier run copied are copied again, unless both runs have the same --txn.
     #[arg(long)]
     append: bool,
     /// Copy exactly once with this transactional ID
@@ -113,7 +115,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         return Err(failure.hint("write the time as a date, such as -o @2026-01-31T12:00").into());
     }
 
-    let session = connect(ctx)?;
+    let session = connect(client_config(ctx)?)?;
     let source = session.block_on(session.client.refresh_topic(&from, false))?;
     let tps = session.partitions(from.as_str(), None)?;
     let as_of = session.client.cluster();
@@ -143,14 +145,18 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let target_partitions = match existing {
         Some(_) if !args.append && !resumes => {
             let failure = Failure::failed("topic_exists", format!("topic '{to}' already exists"));
-            return Err(failure.hint(if txn.is_some() { NO_CHECKPOINT_HINT } else { APPEND_HINT }).into());
+            let hint = match txn {
+                Some(_) => format!("{NO_CHECKPOINT_HINT}; {APPEND_HINT}"),
+                None => format!("{APPEND_HINT}; to start over, choose another target or delete this one"),
+            };
+            return Err(failure.hint(hint).into());
         }
         Some(existing) => {
             let has_topic_flags = partitions.is_some() || replicas.is_some() || !args.config.is_empty();
             // A resumed run repeats the flags of the run that created the topic.
             if has_topic_flags && !resumes {
                 let failure = Failure::usage(format!("topic '{to}' already exists: -p, -r and -c apply only to a new topic"));
-                return Err(failure.hint("omit them to append to the existing topic").into());
+                return Err(failure.hint(format!("omit them; {APPEND_HINT}")).into());
             }
             if !args.no_records {
                 let hint = "add the schemas with 'klog schema register' instead, which assigns unused ids";
@@ -255,7 +261,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
                 left.into_iter().for_each(|left| out.warn(left));
                 return Err(error.into());
             };
-            let hint = format!("to copy the recreated topic, first run 'klog topic delete {to}', or {APPEND_HINT}");
+            let hint = format!("to copy the recreated topic, first run 'klog topic delete {to}'; {APPEND_HINT}");
             return Err(error.hint(hint).into());
         }
     };
@@ -266,19 +272,26 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let interrupted = (outcome != CopyOutcome::Done).then(|| {
         let failure = Failure::interrupted(format!("interrupted before the end of {from}: the copy is incomplete"));
-        if txn.is_some() { failure.hint("run the same command again to resume") } else { failure }
+        match txn {
+            Some(_) => failure.hint("run the same command again to resume"),
+            None => failure.hint(format!("{}; only a copy with --txn can resume", describe_leftovers(&to, None, copier.stored()))),
+        }
     });
     print_summary(&from, &to, [copier.stored(), copier.bytes], start_time.elapsed().as_secs_f64(), interrupted, out)
 }
 
-/// Connects with the client properties for copying records.
-pub(super) fn connect(ctx: &Context) -> anyhow::Result<Session> {
+/// Returns the config with the client properties for copying records.
+pub(super) fn client_config(ctx: &Context) -> anyhow::Result<SessionConfig> {
     let mut config = session::config_with(ctx, CommandProperties { defaults: &[], required: CLIENT_PROPERTIES })?;
     // Partition by key, so that the records of a key stay in order. A profile may still choose the hash function.
     let is_explicit = ctx.connection.property("partitioner").is_some();
     if !is_explicit && matches!(config.client.producer.partitioner, Partitioner::Random | Partitioner::Sticky) {
         config.client.producer.partitioner = Partitioner::Murmur2;
     }
+    Ok(config)
+}
+
+pub(super) fn connect(config: SessionConfig) -> anyhow::Result<Session> {
     let session = Session::open_parallel(config)?;
     require_acks(session.endpoint())?;
     session.prefer_current();

@@ -2,19 +2,21 @@
 
 use std::time::Instant;
 
-use klog::client::ClientError;
-use klog::toolkit::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
+use klog::client::{Acks, ClientError};
+use klog::toolkit::format::text::list_of;
+use klog::toolkit::redrive::{Redrive, RedriveCount, RedriveParams};
 use klog::types::TopicName;
 use serde_json::json;
 
 use super::filter::{Filter, FilterArgs};
-use crate::args::ConfirmArgs;
+use crate::args::{self, ConfirmArgs, Partitions};
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
 use crate::output::Unit;
 use crate::output::report::{count_of, or_dash};
 use crate::process::signals::Shutdown;
+use crate::session::Session;
 
 #[derive(clap::Args)]
 struct RedriveArgs {
@@ -23,11 +25,17 @@ struct RedriveArgs {
     /// Target topic [default: each record's original]
     #[arg(long, value_name = "TOPIC")]
     to: Option<String>,
+    /// Only these partitions, e.g. 0,1,5-7
+    #[arg(short, long, value_name = "N,…", value_parser = args::partitions)]
+    partitions: Option<Partitions>,
     #[command(flatten)]
     filter: FilterArgs,
     /// Also send the records that earlier runs sent
     #[arg(long)]
     again: bool,
+    /// Also replace newer state in a compacted target
+    #[arg(long)]
+    overwrite: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
@@ -35,10 +43,13 @@ struct RedriveArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("redrive", "Send dead letters back to their original topics", run)
         .details(
-            "The original topic and partition come from the error headers of Spring Kafka, Kafka Connect, Kafka Streams or a share \
-             group. If a header repeats, the last one wins. A record that goes to another topic is partitioned by its key. Keys, values \
+            "The original topic and partition come from the error headers of Spring Kafka, Spring Cloud Stream, Quarkus, Kafka \
+             Connect, Kafka Streams or a share group. The last failure wins. \
+             A record that goes to another topic is partitioned by its key. Keys, values \
              and user headers keep their bytes, the error headers are removed, and the timestamp is the current time. If a dead letter \
              has only headers, its original is fetched by offset.\n\n\
+             If the key of a record has a newer value or a tombstone in a compacted target, the record is held back and the command \
+             fails after it has sent the others. --overwrite sends such records too.\n\n\
              The command first checks all selected records up to the current end offsets, and prints their number by target and error. \
              The offsets that it sends are stored in the compacted topic __klog-redrive-TOPIC, in the same transactions as the records, \
              and every later run skips them. A new run fences an active one. Consumers with isolation.level=read_committed therefore get \
@@ -48,8 +59,11 @@ pub fn command() -> Subcommand {
             ("klog topic redrive orders-dlt --dry-run", "Count the dead letters by target and error"),
             ("klog topic redrive orders-dlt -o @-1h --grep 'h:kafka_dlt-exception-message:timed out'", "Send back recent timeouts"),
         ])
-        .acls(&[(Resource::Topic, "read write create"), (Resource::Txn, "write")])
-        .topic_acl_note(" ('read' on the dead letters, 'write' on the targets, and all three on __klog-redrive-TOPIC)")
+        .acls(&[(Resource::Topic, "read write create describe-configs"), (Resource::Txn, "write")])
+        .topic_acl_note(
+            " ('read' on the dead letters, their originals and compacted targets, 'write describe-configs' on the targets, and \
+             'read write create' on __klog-redrive-TOPIC)",
+        )
         .complete("to", Names::Topics)
 }
 
@@ -57,8 +71,16 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let (out, filter) = (ctx.out, Filter::new(&args.filter, ctx)?);
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
     let (topic, to) = (name(&args.topic)?, args.to.as_deref().map(name).transpose()?);
-    let session = super::copy::connect(ctx)?;
-    let params = RedriveParams { topic: topic.clone(), to, range: filter.range, ends: None, again: args.again };
+    let session = connect(ctx)?;
+    let params = RedriveParams {
+        topic: topic.clone(),
+        to,
+        partitions: args.partitions,
+        range: filter.range,
+        ends: None,
+        again: args.again,
+        overwrite: args.overwrite,
+    };
     let plan = Redrive::plan(session.endpoint(), params, filter.predicate().as_deref_mut(), &out)?;
     let error_of = |count: &RedriveCount| Some(count.error.clone()).filter(|error| !error.is_empty());
     if !out.json && !plan.counts.is_empty() {
@@ -69,13 +91,14 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         out.info(format!("skipping {} that earlier runs sent; --again includes them", count_of(plan.already_sent, "record")));
     }
 
-    let mut outcome = RedriveOutcome { sent: 0, already_sent: plan.already_sent, is_complete: true };
+    let mut outcome = plan.outcome_before_sending();
     let summary = if plan.counts.is_empty() {
         format!("no records to send from {topic}")
     } else if args.confirm.dry_run {
         "nothing was changed (--dry-run)".to_owned()
     } else {
-        session.confirm(&format!("Send {} from {topic}?", count_of(plan.records(), "record")), args.confirm.yes)?;
+        let also_read = if plan.also_read.is_empty() { String::new() } else { format!(", reading {} too", list_of(&plan.also_read)) };
+        session.confirm(&format!("Send {} from {topic}{also_read}?", count_of(plan.records(), "record")), args.confirm.yes)?;
         let (shutdown, start_time) = (Shutdown::install(out)?, Instant::now());
         let mut progress = out.progress("sent", Some(plan.records()), Unit::Records);
         outcome = plan.send(session.endpoint(), Some(shutdown.token.clone()), &mut |count| progress.set(count), &out)?;
@@ -87,19 +110,45 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let hint =
         if args.again { "with --again, another run repeats the records that this one sent" } else { "run the command again to resume" };
-    let interrupted = (!outcome.is_complete).then(|| Failure::interrupted("interrupted before all records were sent").hint(hint));
+    let mut failures = Vec::new();
+    if !outcome.is_complete {
+        failures.push(Failure::interrupted("interrupted before all records were sent").hint(hint));
+    }
+    if outcome.held_back > 0 {
+        let message = format!("held back {} that may replace newer state in a compacted topic", count_of(outcome.held_back, "record"));
+        failures.push(Failure::failed("newer_state", message).hint("use --overwrite to send such records, or --to for another topic"));
+    }
     if out.json {
         let count = |count: &RedriveCount| json!({ "target": count.target.as_str(), "records": count.records, "error": error_of(count) });
         let selected: Vec<_> = plan.counts.iter().map(count).collect();
         let mut object =
             json!({ "topic": topic.as_str(), "selected": selected, "sent": outcome.sent, "already_sent": outcome.already_sent });
-        if let Some(interrupted) = &interrupted {
-            object["errors"] = json!([out.error_json(interrupted)]);
+        if !plan.also_read.is_empty() {
+            object["also_read"] = plan.also_read.iter().map(TopicName::as_str).collect();
+        }
+        if plan.outdated > 0 || outcome.held_back > 0 {
+            object["outdated"] = json!(plan.outdated.max(outcome.held_back));
+            object["held_back"] = json!(outcome.held_back);
+        }
+        if !failures.is_empty() {
+            object["errors"] = failures.iter().map(|failure| out.error_json(failure)).collect();
         }
         out.print_json(&object)?;
     } else {
-        interrupted.iter().for_each(|failure| out.error(failure));
+        failures.iter().for_each(|failure| out.error(failure));
         out.info(summary);
     }
-    if outcome.is_complete { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+    if failures.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+}
+
+/// The records share their transactions with the ledger, so the user's `acks` and `enable.idempotence` cannot apply.
+fn connect(ctx: &Context) -> anyhow::Result<Session> {
+    let mut config = super::copy::client_config(ctx)?;
+    let producer = &mut config.client.producer;
+    if !producer.is_idempotent() {
+        ctx.out.warn("ignoring acks and enable.idempotence: a redrive always writes in transactions");
+        producer.acks = Acks::All;
+        producer.idempotence = true;
+    }
+    super::copy::connect(config)
 }
