@@ -97,3 +97,16 @@ fn metrics_count_the_partitions_whose_lag_is_unknown() {
     commit(&node, 10);
     assert!(metrics(&node).contains("kafka_consumergroup_lag{consumergroup=\"g\",topic=\"t\",partition=\"0\"} 0\n"));
 }
+
+#[test]
+fn empty_group_counts_the_uncommitted_partitions_of_only_its_own_topics() {
+    let node = node_with_commit("2", 10);
+    ok(&node, &["produce", "t", "-p", "1"], lines(1..=3).as_bytes());
+    for topic in ["s", "u"] {
+        ok(&node, &["topic", "create", topic, "-p", "2"], b"");
+        ok(&node, &["produce", topic, "-p", "1"], lines(1..=5).as_bytes());
+        ok(&node, &["group", "reset", "h", "-t", &format!("{topic}:0"), "--to", "0", "-y"], b"");
+    }
+    let listed: Value = serde_json::from_slice(&ok(&node, &["group", "list", "--json"], b"")).unwrap();
+    assert_eq!([0, 1].map(|index| listed["groups"][index]["uncounted"].clone()), [json!(3), json!(10)]);
+}

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::client::{Admin, ClientError, Cluster, CommittedOffset, ErrorCode, GroupMember, Isolation, OffsetSpec};
 use crate::toolkit::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::toolkit::{ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 
 /// The watermarks needed to compute lag. Lag is unknown for deleted and unavailable partitions, and for an offset past the end of the log.
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ pub struct LagSnapshot {
     other_partitions: Watermarks,
     /// Partitions that exist but whose watermarks could not be fetched.
     unavailable: BTreeSet<TopicPartition>,
-    /// All partitions of the topics.
+    /// All partitions of the topics, sorted by topic.
     partitions: Vec<TopicPartition>,
 }
 
@@ -106,7 +106,7 @@ impl LagSnapshot {
         // A group that is empty or rebalancing will be assigned all partitions of its topics.
         if own.is_empty() {
             let topics = BTreeSet::from_iter(committed.keys().map(|tp| &tp.topic));
-            own.extend(self.partitions.iter().filter(|tp| topics.contains(&tp.topic)));
+            own.extend(topics.into_iter().flat_map(|topic| self.partitions_of(topic)));
         }
         for tp in own.into_iter().filter(|tp| !committed.contains_key(tp)) {
             let count = self.ends.of(tp).or_else(|| self.other_partitions.of(tp)).map(|(start, end)| (end - start).get().unsigned_abs());
@@ -114,6 +114,12 @@ impl LagSnapshot {
             total.is_partial |= count != Some(0);
         }
         total
+    }
+
+    fn partitions_of(&self, topic: &TopicName) -> &[TopicPartition] {
+        let start = self.partitions.partition_point(|tp| tp.topic < *topic);
+        let end = self.partitions.partition_point(|tp| tp.topic <= *topic);
+        &self.partitions[start..end]
     }
 }
 
