@@ -11,6 +11,7 @@ mod cli_consume;
 mod cli_consumer_protocol;
 mod cli_follow;
 mod cli_group;
+mod cli_input_limits;
 mod cli_lag;
 mod cli_log;
 mod cli_lost_responses;

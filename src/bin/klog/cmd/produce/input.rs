@@ -114,7 +114,7 @@ fn read_source(
     if source.is_terminal() || sink.writes_stdout() && !output::is_stdout_redirected() {
         progress.clear();
     }
-    let bytes_max = input_bytes_max(sink.record_bytes_max());
+    let bytes_max = input_bytes_max(framing, sink.record_bytes_max());
     let run = LineRun::starting_at(stats.records + 1);
     if framing.is_text() {
         tracker.start_run(run);
@@ -278,10 +278,14 @@ impl Feeder<'_, '_> {
     }
 }
 
-/// Returns how far to search for the end of a record. JSON escaping can take six bytes per byte, and a record that is only slightly too
-/// large should not stop the ones after it.
-fn input_bytes_max(record_bytes_max: usize) -> usize {
-    record_bytes_max.saturating_mul(6).max(64 << 20)
+/// Returns how far to search for the end of a record. One that is only slightly too large should not stop the ones after it.
+fn input_bytes_max(framing: &Framing, record_bytes_max: usize) -> usize {
+    let margin = match framing {
+        // These may hold a record in hex or base64, or with escapes.
+        Framing::JsonLines | Framing::Format(_) => record_bytes_max,
+        Framing::Lines { .. } | Framing::Delimited(_) | Framing::Whole | Framing::Json(_) | Framing::Csv(_) | Framing::Tsv(_) => 1 << 20,
+    };
+    record_bytes_max.saturating_add(margin).max(64 << 20)
 }
 
 fn record_too_long(framing: &Framing, number: u64, bytes_len: usize, record_bytes_max: usize) -> Failure {

@@ -1,11 +1,12 @@
 //! Detects the delimiter and the header row of CSV or TSV input.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::Range;
 
 use csv::ByteRecord;
 
-use super::rows::{RowReader, filled_width, padding_len};
+use super::rows::{CELLS_MAX, RowReader, filled_width, padding_len};
 use super::table::without_mark;
 use super::{FieldMapping, NOT_UTF8, UNMARKED_UTF16, Warnings, excerpt};
 use crate::schema::{CellType, Column};
@@ -13,6 +14,8 @@ use crate::types::OrderBy as _;
 
 /// The number of non-blank rows that detection examines.
 const SAMPLE_ROWS: usize = 20;
+/// How much of each cell detection examines. A wrong delimiter makes one cell of a whole row.
+const SAMPLE_CELL_BYTES: usize = 64 << 10;
 
 /// The header row.
 #[derive(Clone)]
@@ -47,16 +50,18 @@ impl Header {
         }
         let sample = if rivals.len() > 1 { break_tie(rivals, warnings)? } else { sample };
         let index = sample.header_index();
-        let Some(row) = sample.rows.get(index) else {
+        let Some(span) = sample.spans.get(index) else {
             return if sample.has_unclosed_quote { Err("a quote in the header is not closed".to_owned()) } else { Ok(None) };
         };
-        let names = column_names(row)?;
+        let mut row = ByteRecord::new();
+        RowReader::new(&input[start..][span.clone()], true, sample.delimiter).read(&mut row);
+        let names = column_names(&row)?;
         let shown = excerpt(names.join(", ").as_bytes());
         if index > 0 {
             warnings.add(&format!("skipped {index} title {} above the header '{shown}'", if index == 1 { "row" } else { "rows" }));
         } else if samples.iter().any(|other| other.table_start().is_some_and(|at| at > 0 && other.rows[at].len() > row.len())) {
             warnings.add(&format!("the first row, '{shown}', is used as the header; if it is a title, add a blank line below it"));
-        } else if has_number(row) {
+        } else if has_number(&row) {
             warnings.add(&format!("the first row, '{shown}', is used as the header; if it is data, add a row of column names"));
         } else if names.len() == 1 && shown.contains([',', ';']) {
             warnings.add(&format!("the header '{shown}' has only one column; check the delimiter"));
@@ -65,24 +70,37 @@ impl Header {
         if is_padded {
             warnings.add("the header has a space after each delimiter, so that space is removed from other rows too");
         }
-        Ok(Some(Header { delimiter: sample.delimiter, names, consumed: start + sample.ends[index], is_padded, row: row.clone() }))
+        Ok(Some(Header { delimiter: sample.delimiter, names, consumed: start + span.end, is_padded, row }))
     }
 
     /// Renames each column that names a field in another spelling, such as `Order ID` for `order_id`. Returns the type of each column.
     pub fn match_columns(&mut self, fields: &[Column]) -> Result<Vec<CellType>, String> {
-        let is_named = |field: &Column, name: &String| field.name == *name || field.alias.as_ref() == Some(name);
+        let names: HashSet<&String> = self.names.iter().collect();
+        let mut by_name: HashMap<&String, &Column> = HashMap::new();
+        // The fields that no column names exactly.
+        let mut unnamed: HashMap<String, Vec<&Column>> = HashMap::new();
+        for field in fields {
+            let spellings = || std::iter::once(&field.name).chain(&field.alias);
+            for spelling in spellings() {
+                by_name.entry(spelling).or_insert(field);
+            }
+            if !spellings().any(|spelling| names.contains(spelling)) {
+                unnamed.entry(letters(&field.name)).or_default().push(field);
+            }
+        }
+        let last_similar: HashMap<String, usize> = self.names.iter().map(|name| letters(name)).zip(0..).collect();
         let mut types = Vec::new();
         for index in 0..self.names.len() {
             let name = &self.names[index];
-            if let Some(field) = fields.iter().find(|field| is_named(field, name)) {
+            if let Some(field) = by_name.get(name) {
                 types.push(field.cell_type);
                 continue;
             }
-            let is_free = |field: &&Column| !self.names.iter().any(|name| is_named(field, name));
-            let similar: Vec<&Column> = fields.iter().filter(|field| is_similar(&field.name, name)).filter(is_free).collect();
-            let other = self.names[index + 1..].iter().find(|other| is_similar(other, name));
+            let key = letters(name);
+            let similar = unnamed.get(&key).map_or(&[][..], Vec::as_slice);
+            let other = last_similar.get(&key).filter(|last| **last > index).map(|last| &self.names[*last]);
             let shown = excerpt(name.as_bytes());
-            match (&similar[..], other) {
+            match (similar, other) {
                 ([], _) => types.push(CellType::Other),
                 ([field], None) => {
                     types.push(field.cell_type);
@@ -106,7 +124,8 @@ impl Header {
             let similar = || {
                 let path = path.trim_start_matches('.');
                 let other_case = self.names.iter().find(|name| name.eq_ignore_ascii_case(path));
-                other_case.or_else(|| self.names.iter().find(|name| is_similar(name, path)))
+                let wanted = letters(path);
+                other_case.or_else(|| self.names.iter().find(|name| letters(name) == wanted))
             };
             let missing = || format!("no column '{path}' in the header '{}'", excerpt(self.names.join(", ").as_bytes()));
             self.names.iter().find(|name| *name == path).or_else(similar).cloned().ok_or_else(missing)
@@ -127,8 +146,8 @@ impl Header {
 struct Sample {
     delimiter: u8,
     rows: Vec<ByteRecord>,
-    /// The position after each row.
-    ends: Vec<usize>,
+    /// Where each row is in the input.
+    spans: Vec<Range<usize>>,
     /// The indexes of the rows that follow a blank row.
     gaps: Vec<usize>,
     has_unclosed_quote: bool,
@@ -136,19 +155,32 @@ struct Sample {
 
 impl Sample {
     fn read(input: &[u8], at_end: bool, delimiter: u8) -> Sample {
-        let (mut reader, mut row) = (RowReader::new(input, at_end, delimiter), ByteRecord::new());
-        let (mut rows, mut ends, mut gaps) = (Vec::new(), Vec::<usize>::new(), Vec::new());
-        while rows.len() < SAMPLE_ROWS && reader.read(&mut row).is_some() {
-            let line_breaks = ends.last().map(|end| &input[end - 1..]).map(|rest| &rest[..padding_len(rest)]);
-            if filled_width(&row) == 0 || line_breaks.is_some_and(|breaks| breaks.len() > 1 && breaks != b"\r\n") {
-                gaps.push(rows.len());
+        let mut reader = RowReader::new(input, at_end, delimiter);
+        let mut row = ByteRecord::new();
+        let mut sample = Sample { delimiter, rows: Vec::new(), spans: Vec::new(), gaps: Vec::new(), has_unclosed_quote: false };
+        while sample.rows.len() < SAMPLE_ROWS {
+            let Some(len) = reader.read(&mut row) else {
+                sample.has_unclosed_quote = !row.is_empty();
+                break;
+            };
+            let index = sample.rows.len();
+            let is_blank = filled_width(&row) == 0;
+            if sample.gaps.last() != Some(&index) && (is_blank || sample.is_followed_by_blank_line(input)) {
+                sample.gaps.push(index);
             }
-            if filled_width(&row) > 0 {
-                rows.push(row.clone());
-                ends.push(reader.position());
+            if !is_blank {
+                sample.rows.push(row.iter().map(|cell| &cell[..cell.len().min(SAMPLE_CELL_BYTES)]).collect());
+                sample.spans.push(reader.position() - len..reader.position());
             }
         }
-        Sample { delimiter, has_unclosed_quote: rows.len() < SAMPLE_ROWS && !row.is_empty(), rows, ends, gaps }
+        sample
+    }
+
+    fn is_followed_by_blank_line(&self, input: &[u8]) -> bool {
+        let Some(last) = self.spans.last() else { return false };
+        let rest = &input[last.end - 1..];
+        let line_breaks = &rest[..padding_len(rest)];
+        line_breaks.len() > 1 && line_breaks != b"\r\n"
     }
 
     /// A slow stream need not fill the sample if no row is wider than the first.
@@ -218,12 +250,9 @@ fn break_tie<'a>(mut rivals: Vec<&'a Sample>, warnings: &mut Warnings) -> Result
     Ok(best)
 }
 
-/// Compares names without regard to letter case and word separators.
-fn is_similar(first: &str, second: &str) -> bool {
-    fn letters(name: &str) -> impl Iterator<Item = char> {
-        name.chars().filter(|c| !c.is_whitespace() && !matches!(c, '_' | '-')).flat_map(char::to_lowercase)
-    }
-    letters(first).eq(letters(second))
+/// Returns a name without letter case and word separators.
+fn letters(name: &str) -> String {
+    name.chars().filter(|c| !c.is_whitespace() && !matches!(c, '_' | '-')).flat_map(char::to_lowercase).collect()
 }
 
 fn is_comment(row: &ByteRecord) -> bool {
@@ -239,6 +268,9 @@ fn is_number(cell: &[u8]) -> bool {
 }
 
 fn column_names(row: &ByteRecord) -> Result<Vec<String>, String> {
+    if row.len() > CELLS_MAX {
+        return Err(format!("the header has more than the limit of {CELLS_MAX} columns"));
+    }
     if row.as_slice().contains(&0) {
         return Err(UNMARKED_UTF16.to_owned());
     }

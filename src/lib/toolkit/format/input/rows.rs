@@ -2,10 +2,15 @@
 //! not copy the input, so several threads can start anywhere in one buffer.
 
 use csv::ByteRecord;
-use memchr::memchr;
+use memchr::{memchr, memchr3};
 
 use crate::config::text::BYTE_ORDER_MARK;
 use crate::toolkit::format::swar::{bytes_below, len_before, splat};
+
+/// The most cells of a row. A cell takes eight bytes of memory even if it is empty.
+pub(super) const CELLS_MAX: usize = 100_000;
+/// Stands for all cells past [`CELLS_MAX`]. It is not blank, because they may not be.
+const MORE_CELLS: &[u8] = b"...";
 
 /// Reads the complete rows of a buffer, one after another.
 pub struct RowReader<'a> {
@@ -34,6 +39,7 @@ impl<'a> RowReader<'a> {
 /// Reads the first row and returns the bytes consumed: the line breaks before it, the row, and one CR or LF.
 ///
 /// Returns `None` if the row is incomplete. `row` is then empty only if the input has nothing but line breaks.
+/// If the row has more than [`CELLS_MAX`] cells, `row` gets one more than that.
 pub(super) fn read_row(input: &[u8], at_end: bool, delimiter: u8, row: &mut ByteRecord) -> Option<usize> {
     row.clear();
     let mut rest = Some(&input[padding_len(input)..]).filter(|rest| !rest.is_empty())?;
@@ -46,12 +52,16 @@ pub(super) fn read_row(input: &[u8], at_end: bool, delimiter: u8, row: &mut Byte
             };
             rest = after;
         }
-        let (plain, after) = rest.split_at(plain_len(rest, delimiter));
+        let (plain, mut after) = rest.split_at(plain_len(rest, delimiter));
         if quoted.is_empty() {
             row.push_field(plain);
         } else {
             quoted.extend_from_slice(plain);
             row.push_field(&quoted);
+        }
+        if row.len() == CELLS_MAX && after.first() == Some(&delimiter) {
+            row.push_field(MORE_CELLS);
+            after = skip_cells(after, delimiter)?;
         }
         match after.split_first() {
             Some((byte, after)) if *byte == delimiter => rest = after,
@@ -59,6 +69,22 @@ pub(super) fn read_row(input: &[u8], at_end: bool, delimiter: u8, row: &mut Byte
             None => return at_end.then_some(input.len()),
         }
     }
+}
+
+/// Skips from a delimiter to the line break that ends its row. Returns `None` if a quote is not closed.
+#[cold]
+fn skip_cells(mut text: &[u8], delimiter: u8) -> Option<&[u8]> {
+    while let Some(at) = memchr3(b'"', b'\n', b'\r', text) {
+        if text[at] != b'"' {
+            return Some(&text[at..]);
+        }
+        let starts_cell = text[..at].last() == Some(&delimiter);
+        text = &text[at + 1..];
+        if starts_cell {
+            text = unquote(text, &mut Vec::new())?;
+        }
+    }
+    Some(&[])
 }
 
 /// Returns the number of bytes before the first delimiter or line break.

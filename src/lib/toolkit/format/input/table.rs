@@ -5,7 +5,7 @@ use memchr::{memchr, memchr_iter, memchr2};
 
 use super::cells::{CellConverter, CellLocale};
 use super::header::Header;
-use super::rows::{RowReader, filled_width, padding_len, read_row};
+use super::rows::{CELLS_MAX, RowReader, filled_width, padding_len, read_row};
 use super::{FieldMapping, InputError, ParseStep, Warnings};
 use crate::config::text::BYTE_ORDER_MARK;
 use crate::schema::CellType;
@@ -16,7 +16,6 @@ use crate::toolkit::format::jsonl::{write_escaped, write_string};
 const PREVIEW_ROWS: usize = 1000;
 
 /// Parses the rows below a header.
-#[derive(Clone)]
 pub(super) struct TableParser {
     header: Header,
     fields: FieldMapping,
@@ -27,6 +26,21 @@ pub(super) struct TableParser {
     converter: CellConverter,
     row: ByteRecord,
     json: Vec<u8>,
+}
+
+/// A copy starts with empty buffers, because those of the original have the size of the longest row so far.
+impl Clone for TableParser {
+    fn clone(&self) -> TableParser {
+        TableParser {
+            header: self.header.clone(),
+            fields: self.fields.clone(),
+            prefixes: self.prefixes.clone(),
+            types: self.types.clone(),
+            converter: self.converter.clone(),
+            row: ByteRecord::new(),
+            json: Vec::new(),
+        }
+    }
 }
 
 impl TableParser {
@@ -87,15 +101,18 @@ impl TableParser {
         // Databases and awk write TSV without quoting, so a quote may be data.
         let is_tsv = self.header.delimiter == b'\t';
         let spans_lines = |text: &[u8]| memchr2(b'\n', b'\r', text).is_some();
-        if !has_valid_quotes(text, &self.row) {
+        if self.row.len() <= CELLS_MAX && !has_valid_quotes(text, &self.row) {
             if !is_tsv || spans_lines(text) {
                 return Err(invalid("text follows a closing quote; quote the whole cell and double the quotes inside it".to_owned()));
             }
             self.row.clear();
-            self.row.extend(text.split(|byte| *byte == b'\t'));
+            self.row.extend(text.splitn(CELLS_MAX + 1, |byte| *byte == b'\t'));
             width = filled_width(&self.row);
         } else if is_tsv && spans_lines(text) && self.row.iter().any(|cell| spans_lines(cell) && cell.contains(&b'\t')) {
             warnings.add("a quoted cell contains a line break and a tab; if the file does not use quoting, rows were joined");
+        }
+        if self.row.len() > CELLS_MAX {
+            return Err(invalid(format!("the row has more than the limit of {CELLS_MAX} cells")));
         }
         if !(width..=self.row.len()).contains(&self.prefixes.len()) {
             return Err(invalid(format!("expected {} cells as in the header, found {}", self.prefixes.len(), self.row.len())));
