@@ -177,7 +177,7 @@ fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), F
     let hex = |byte: u8| [byte >> 4, byte & 15].map(|nibble| b"0123456789abcdef"[usize::from(nibble)]);
     match binary {
         // One character per byte, as in Avro's JSON encoding. The encoder could not tell Base64 from that.
-        Binary::Plain => {
+        Binary::Plain | Binary::InvalidDecimal => {
             out.push(b'"');
             for &byte in bytes {
                 match byte {

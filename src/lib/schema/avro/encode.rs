@@ -201,6 +201,7 @@ impl Encoder<'_> {
         }
         let is_decimal = matches!(expected, Type::Bytes(_) | Type::Fixed(..)) && expected.json_kind() == JsonKind::Number;
         let hint = match json.as_str() {
+            Some(_) if matches!(expected, Type::Bytes(Binary::InvalidDecimal) | Type::Fixed(_, _, Binary::InvalidDecimal)) => "",
             Some(_) if source != Source::Cell && is_decimal => " (write it as a number, without quotes)",
             Some(text) if source != Source::Cell && Decimal::parse(text).is_some() => " (a string, not a number)",
             Some(_) if matches!(expected, Type::Bytes(Binary::Plain)) => " (each character is one byte, from \\u0000 to \\u00ff)",
@@ -288,12 +289,13 @@ fn binary(logical: Binary, size: Option<usize>, json: &Json, source: Source) -> 
     let raw = raw.filter(|raw| size.is_none_or(|size| size == raw.len())).filter(|raw| match logical {
         Binary::Plain => true,
         _ if source == Source::Cell => false,
+        Binary::InvalidDecimal => matches!(source, Source::Wrapped | Source::Default) || Decimal::parse(text.trim()).is_none(),
         Binary::Uuid | Binary::Duration => true,
         _ if source == Source::Unwrapped || raw.is_empty() && source != Source::Default => false,
         Binary::Decimal { precision, .. } => Decimal::from_bytes(raw, 0).is_some_and(|decimal| decimal.precision() <= precision),
         Binary::BigDecimal => big_decimal(raw).is_some(),
     });
-    if matches!(logical, Binary::Plain) || (source == Source::Default && raw.is_some()) {
+    if matches!(logical, Binary::Plain | Binary::InvalidDecimal) || (source == Source::Default && raw.is_some()) {
         return raw;
     }
     let Some(raw) = raw else { return readable(logical, size, json) };
@@ -324,7 +326,7 @@ fn readable(logical: Binary, size: Option<usize>, json: &Json) -> Option<Vec<u8>
     let decimal = || Decimal::parse(if let Json::Number(text) = json { text } else { json.as_str()?.trim() });
     let mut bytes = Vec::new();
     match logical {
-        Binary::Plain => return None,
+        Binary::Plain | Binary::InvalidDecimal => return None,
         Binary::Decimal { precision, scale } => {
             bytes = decimal()?.rescale(scale as i32).filter(|decimal| decimal.precision() <= precision)?.to_bytes(size.unwrap_or(1));
         }

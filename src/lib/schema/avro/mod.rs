@@ -63,6 +63,9 @@ impl AvroSchema {
             Type::Bytes(Binary::Decimal { precision, scale }) | Type::Fixed(_, _, Binary::Decimal { precision, scale }) => {
                 format!("decimal({precision},{scale})")
             }
+            Type::Bytes(Binary::InvalidDecimal) | Type::Fixed(_, _, Binary::InvalidDecimal) => {
+                "bytes (the decimal takes no numbers, because its schema needs a precision, and a scale from 0 to the precision)".to_owned()
+            }
             Type::Bytes(Binary::BigDecimal) => "big-decimal".to_owned(),
             Type::Fixed(_, _, Binary::Uuid) => "uuid".to_owned(),
             Type::Fixed(_, _, Binary::Duration) => format!("duration (an object with {})", DURATION_PARTS.join(", ")),
@@ -172,7 +175,7 @@ impl Type {
             Type::Array(_) => JsonKind::Array,
             Type::Map(_) | Type::Record(..) | Type::Union(_) => JsonKind::Object,
             Type::Bytes(binary) | Type::Fixed(_, _, binary) => match binary {
-                Binary::Plain | Binary::Uuid => JsonKind::String,
+                Binary::Plain | Binary::InvalidDecimal | Binary::Uuid => JsonKind::String,
                 Binary::Decimal { .. } | Binary::BigDecimal => JsonKind::Number,
                 Binary::Duration => JsonKind::Object,
             },
@@ -194,7 +197,12 @@ enum JsonKind {
 #[derive(Clone, Copy)]
 enum Binary {
     Plain,
-    Decimal { precision: usize, scale: usize },
+    Decimal {
+        precision: usize,
+        scale: usize,
+    },
+    /// Declared as a decimal, but without a valid precision and scale. Its values are bytes, and never the text of a number.
+    InvalidDecimal,
     BigDecimal,
     Uuid,
     Duration,

@@ -12,6 +12,8 @@ use crate::types::OrderBy as _;
 const NAME_BYTES_MAX: usize = 512;
 /// Counts every definition and every use of a type.
 const TYPES_MAX: usize = 200_000;
+/// Kafka Connect reads such a type as a decimal, with or without a valid `logicalType`.
+const CONNECT_DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
 
 type Result<T> = std::result::Result<T, SchemaError>;
 
@@ -152,7 +154,7 @@ impl Parser {
 /// Orders union branches so that exact and specific types come before those that round or accept anything.
 fn rank(branch: &Type) -> u8 {
     match branch {
-        Type::Float | Type::Bytes(Binary::Plain) | Type::Fixed(_, _, Binary::Plain) => 2,
+        Type::Float | Type::Bytes(Binary::Plain | Binary::InvalidDecimal) | Type::Fixed(_, _, Binary::Plain | Binary::InvalidDecimal) => 2,
         Type::Double | Type::String | Type::Map(_) => 1,
         _ => 0,
     }
@@ -173,7 +175,7 @@ pub(super) fn primitive(name: &str, json: &Json) -> Option<Type> {
     })
 }
 
-/// An unknown or invalid logical type is ignored, as the specification requires.
+/// A type with an unknown or invalid logical type holds plain bytes, as the specification requires.
 fn binary(json: &Json, size: Option<usize>) -> Binary {
     let decimal = || {
         let (precision, scale) = (digits_count(json.get("precision")?)?, json.get("scale").map_or(Some(0), digits_count)?);
@@ -181,15 +183,17 @@ fn binary(json: &Json, size: Option<usize>) -> Binary {
         ((1..=digits_max.min(DIGITS_MAX)).contains(&precision) && scale <= precision).then_some(Binary::Decimal { precision, scale })
     };
     match (json.get("logicalType").and_then(Json::as_str), size) {
-        (Some("decimal"), None | Some(..=BYTES_MAX)) => decimal().unwrap_or(Binary::Plain),
+        (Some("decimal"), None | Some(..=BYTES_MAX)) => decimal().unwrap_or(Binary::InvalidDecimal),
         (Some("big-decimal"), None) => Binary::BigDecimal,
+        (Some("decimal" | "big-decimal"), Some(_)) => Binary::InvalidDecimal,
         (Some("uuid"), Some(16)) => Binary::Uuid,
         (Some("duration"), Some(12)) => Binary::Duration,
+        _ if json.get("connect.name").and_then(Json::as_str) == Some(CONNECT_DECIMAL) => Binary::InvalidDecimal,
         _ => Binary::Plain,
     }
 }
 
-/// Also accepts `"9"` and `9.0`. Ignoring the logical type for them would store the text of a CSV cell as the decimal's bytes.
+/// Also accepts `"9"` and `9.0`.
 fn digits_count(json: &Json) -> Option<usize> {
     Decimal::parse(if let Json::Number(text) = json { text } else { json.as_str()? })?.into_integer()?.try_into().ok()
 }

@@ -7,6 +7,7 @@ mod columns;
 mod compatibility;
 mod decode;
 mod encode;
+mod json_names;
 mod link;
 mod print;
 mod source;

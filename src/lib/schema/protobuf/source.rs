@@ -6,6 +6,7 @@ use prost_reflect::prost::Message;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, EnumOptions, FileDescriptorProto, UninterpretedOption};
 
+use super::json_names;
 use crate::schema::SchemaError;
 use crate::schema::error::excerpt;
 use crate::types::OrderBy as _;
@@ -53,6 +54,9 @@ impl Source {
         // Kafka Connect writes these options without the import.
         if uses_meta && !file.dependency.iter().any(|import| import.ends_with(CONFLUENT_META)) {
             file.dependency.push(CONFLUENT_META.to_owned());
+        }
+        if matches!(file.syntax(), "" | "proto2") {
+            json_names::make_distinct(&mut source);
         }
         Ok(source)
     }
