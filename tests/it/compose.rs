@@ -11,6 +11,8 @@ use crate::in_process::Port;
 use crate::sandbox::{CommandOutput, Sandbox};
 use crate::support::{LONG_SESSION, TEST_TIMEOUT, skip};
 
+mod settings;
+
 const TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests");
 const BROKER: &str = "services:\n  kafka:\n    image: apache/kafka\n    ports: ['${P0}:9092']\n";
 

@@ -250,6 +250,7 @@ fn bitnami_users() {
     let host = Host::new().file("passwords", "s3cret,s3cret\"=\\\n").start(
         "KAFKA_CFG_LISTENERS=CLIENT://127.0.0.1:%0,CONTROLLER://:%1
         KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CLIENT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT
+        KAFKA_KRAFT_BOOTSTRAP_SCRAM_USERS=true
         KAFKA_CLIENT_USERS=alice,bob
         KAFKA_CLIENT_PASSWORDS_FILE=%D/passwords
         KAFKA_CONTROLLER_PASSWORD=s3cret",

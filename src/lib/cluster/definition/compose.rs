@@ -34,7 +34,7 @@ pub struct ComposeProject {
     pub console_is_read_only: bool,
 }
 
-/// An additional listener of one node, on loopback.
+/// An additional listener of one node.
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -45,7 +45,7 @@ pub struct PublishedListener {
     pub name: String,
     /// The security protocol.
     pub protocol: String,
-    /// The advertised name of the loopback address.
+    /// The advertised host: a name of the loopback address, or the host of `--expose`.
     pub host: String,
     /// The port, or 0 if none has been chosen yet.
     pub port: u16,
@@ -69,9 +69,22 @@ impl PublishedListener {
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
+
+    /// Returns whether the listener is for containers, and binds the exposed address instead of loopback.
+    pub fn is_exposed(&self) -> bool {
+        !["127.0.0.1", "localhost"].contains(&self.host.as_str())
+    }
 }
 
 impl ComposeProject {
+    /// Moves the listeners for containers to another host, or removes them.
+    pub(super) fn set_exposed_host(&mut self, host: Option<&str>) {
+        let Some(host) = host else { return self.listeners.retain(|listener| !listener.is_exposed()) };
+        for listener in self.listeners.iter_mut().filter(|listener| listener.is_exposed()) {
+            host.clone_into(&mut listener.host);
+        }
+    }
+
     /// Keeps the automatic ports that `saved` has for the same listeners.
     pub(super) fn keep_ports(&mut self, saved: &ComposeProject) {
         for listener in self.listeners.iter_mut().filter(|listener| !listener.port_fixed) {

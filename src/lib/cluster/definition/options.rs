@@ -125,7 +125,12 @@ impl Options {
                 self.services.remove(&Service::Issuer);
                 self.services.extend(self.uses_oauth().then_some((Service::Issuer, None)));
             }
-            OptionChange::Expose(host) => self.expose.clone_from(host),
+            OptionChange::Expose(host) => {
+                self.expose.clone_from(host);
+                if let Some(project) = &mut self.compose {
+                    project.set_exposed_host(host.as_deref());
+                }
+            }
             OptionChange::With(service, port) => {
                 let saved = self.services.entry(*service).or_default();
                 *saved = port.or(*saved).filter(|port| *port != 0);

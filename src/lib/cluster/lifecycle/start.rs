@@ -283,7 +283,8 @@ async fn bind_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> 
         let mut sockets: Vec<BoundPort> = [clients, nodes].into_iter().chain(exposed).collect();
         for listener in state.options.compose.iter_mut().flat_map(|project| project.listeners_mut(*id)) {
             let what = format!("listener {} of node {id}", listener.name);
-            let socket = bind_port(home, HOST, listener.port, all_down && !listener.port_fixed, &reserved, &what)?;
+            let ip = exposed_ip.filter(|_| listener.is_exposed()).unwrap_or(HOST);
+            let socket = bind_port(home, ip, listener.port, all_down && !listener.port_fixed, &reserved, &what)?;
             listener.port = socket.port;
             sockets.push(socket);
         }

@@ -60,12 +60,17 @@ impl DefinitionArgs {
 
     /// Like [`Self::load_with_ports`], with free ports instead of those that a Compose file publishes.
     pub fn load(&self, out: Output) -> Result<(Description, Environment), Failure> {
-        self.load_with_ports(Some(PortChoice::Auto), out).map(|(description, environment, _)| (description, environment))
+        self.load_with_ports(Some(PortChoice::Auto), &|_| None, out).map(|(description, environment, _)| (description, environment))
     }
 
     /// Reads the files of `-f`, applies the option flags on top of them, and resolves the secrets in them. `port` replaces the ports of a
-    /// Compose file.
-    pub fn load_with_ports(&self, port: Option<PortChoice>, out: Output) -> Result<(Description, Environment, Option<Summary>), Failure> {
+    /// Compose file. For `saved_expose`, see [`compose::Flags`].
+    pub fn load_with_ports(
+        &self,
+        port: Option<PortChoice>,
+        saved_expose: &dyn Fn(&str) -> Option<String>,
+        out: Output,
+    ) -> Result<(Description, Environment, Option<Summary>), Failure> {
         let mut changes = Vec::from_iter(self.tls.then_some(OptionChange::Tls(true)));
         if self.registry_authorize {
             changes.push(OptionChange::RegistryAuthorize(true));
@@ -80,7 +85,7 @@ impl DefinitionArgs {
         add("without", self.without.iter().flat_map(|list| items(list)).collect(), OptionChange::without)?;
         if let Some((first, overrides)) = compose_files(&self.file)? {
             let (mut description, mut environment, summary) =
-                compose::load(first, overrides, &compose::Flags { port, changes: &changes }, out)?;
+                compose::load(first, overrides, &compose::Flags { port, changes: &changes, saved_expose }, out)?;
             let by_flag = self.broker_configs(BTreeMap::new())?;
             description.nodes.iter_mut().flatten().for_each(|node| node.settings.retain(|key, _| !by_flag.contains_key(key)));
             environment.changes.extend(changes);

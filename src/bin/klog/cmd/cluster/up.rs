@@ -110,7 +110,11 @@ pub fn command() -> Subcommand {
 
 fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let (description, environment, mut summary) = args.definition.load_with_ports(args.port, out)?;
+    let saved_expose = |project: &str| {
+        let home = Home::named(args.cluster.as_deref().or(args.name.as_deref()).unwrap_or(project)).ok()?;
+        home.read().ok()??.options().expose.clone()
+    };
+    let (description, environment, mut summary) = args.definition.load_with_ports(args.port, &saved_expose, out)?;
     let plan = plan(&args, description, summary.as_ref(), out)?;
     match &summary {
         Some(summary) if args.dry_run => return Ok(print_plan(&plan, summary, out)?),

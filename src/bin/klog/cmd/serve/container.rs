@@ -1,7 +1,6 @@
 //! Reads the configs of a Kafka container from outside it, by the rules of `--env`. The caller decides which addresses to bind.
 
-use std::io;
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
 use klog::broker::{ListenerConfig, ServerConfig};
 use klog::config::{self, Key, Settings, start_key};
@@ -10,41 +9,9 @@ use klog::toolkit::properties::{self, Property};
 
 use super::environment::{Environment, Variable};
 use super::ignored::Ignored;
+use super::mounts::Mounts;
 use super::{config_file, image_security};
 use crate::error::Failure;
-
-/// The size limit of a mounted config file, script or keystore.
-const FILE_BYTES_MAX: u64 = 1 << 20;
-
-/// The mounts of a container: each path in it, with the host's path unless it is a volume. A later mount replaces an earlier one.
-#[derive(Clone, Default)]
-pub struct Mounts(pub Vec<(PathBuf, Option<PathBuf>)>);
-
-impl Mounts {
-    /// Returns the host's path of a file in the container. No other file of the host is reachable.
-    pub fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
-        let mut normal = PathBuf::from("/");
-        for component in path.components() {
-            match component {
-                Component::ParentDir => _ = normal.pop(),
-                other => normal.push(other),
-            }
-        }
-        let inside = self
-            .0
-            .iter()
-            .filter(|(target, _)| target.is_absolute())
-            .filter_map(|(target, source)| Some((target, source, normal.strip_prefix(target).ok()?)));
-        let Some((_, Some(source), rest)) = inside.max_by_key(|(target, ..)| target.components().count()) else {
-            return Err(io::Error::other("it is not in a bind mount of the service"));
-        };
-        let host: PathBuf = source.components().chain(rest.components()).collect();
-        if host.metadata().is_ok_and(|metadata| !metadata.is_file() || metadata.len() > FILE_BYTES_MAX) {
-            return Err(io::Error::other("it is not a regular file of at most 1 MiB"));
-        }
-        Ok(host)
-    }
-}
 
 /// The broker configs of a container.
 pub struct Container {
@@ -60,7 +27,7 @@ impl Container {
         environment.mounts = Some(mounts.clone());
         let mut container = Container { settings: Settings::new(), environment, ignored: Ignored::default() };
         if let Some(path) = file.map(Path::to_owned).or_else(|| container.environment.mounted_config()) {
-            let entries = mounts.resolve(&path).and_then(properties::read);
+            let entries = mounts.read(&path).and_then(|bytes| properties::decode(&bytes));
             let entries = entries.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
             let named = |Property { line, key, value }| Variable { name: format!("{}, line {line}", path.display()), key, value };
             container.apply(entries.into_iter().map(named).collect())?;

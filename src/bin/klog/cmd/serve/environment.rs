@@ -10,13 +10,13 @@ use klog::config::{Settings, items, start_key, text};
 use klog::toolkit::properties;
 use klog::types::{CollectMap as _, OrderBy as _};
 
-use super::container::Mounts;
 use super::image_security;
+use super::mounts::Mounts;
 use crate::error::Failure;
 
 /// Variables of the JVM and the images' scripts, without `KAFKA_`.
 const NOT_CONFIGS: &str = "VERSION HOME DEBUG HOSTNAME ENABLE_KRAFT KRAFT_MODE SKIP_KRAFT_STORAGE_INIT MOUNTED_CONF_DIR VOLUME_DIR \
-    CLIENT_LISTENER_NAME CLIENT_SASL_MECHANISM";
+    CLIENT_LISTENER_NAME CLIENT_SASL_MECHANISM KRAFT_BOOTSTRAP_SCRAM_USERS";
 const NOT_CONFIG_PREFIXES: [&str; 3] = ["JMX_", "LOG4J", "TOOLS_"];
 /// The variables without the `KAFKA_` prefix that matter.
 const UNPREFIXED: [&str; 7] =
@@ -50,19 +50,19 @@ impl Environment {
         Environment { variables: relevant.collect_map(), mounts: None }
     }
 
-    /// Returns where this process finds a file of the container.
-    pub fn on_host(&self, path: &Path) -> io::Result<PathBuf> {
-        self.mounts.as_ref().map_or_else(|| Ok(path.to_owned()), |mounts| mounts.resolve(path))
+    /// Reads a text file of the container.
+    pub fn read(&self, path: &Path) -> io::Result<String> {
+        self.mounts.as_ref().map_or_else(|| text::read(path), |mounts| mounts.read_text(path))
     }
 
     /// A file that cannot be inspected must fail when it is read, instead of being skipped.
     fn may_exist(&self, path: &Path) -> bool {
-        self.on_host(path).is_ok_and(|path| path.try_exists().unwrap_or(true))
+        self.mounts.as_ref().map_or_else(|| path.try_exists().unwrap_or(true), |mounts| mounts.may_exist(path))
     }
 
     /// The error omits the path, because a password is easily put in its place.
     fn read_secret(&self, variable: &str, path: &Path) -> Result<String, Failure> {
-        let text = self.on_host(path).and_then(text::read);
+        let text = self.read(path);
         let text = text.map_err(|error| Failure::usage(format!("cannot read the file that {variable} names: {error}")))?;
         Ok(text.trim_end_matches('\n').to_owned())
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use klog::broker::{ServerConfig, protocol_of};
-use klog::config::{JAAS, Settings, items, text};
+use klog::config::{JAAS, Settings, items};
 
 use super::environment::Environment;
 use super::jaas_file::{self, PLAIN_MODULE};
@@ -59,7 +59,7 @@ impl Image<'_> {
     }
 
     fn read(&self, path: &Path) -> Result<String, Failure> {
-        let text = self.environment.on_host(path).and_then(text::read);
+        let text = self.environment.read(path);
         text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
     }
 

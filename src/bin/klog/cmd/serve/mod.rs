@@ -11,6 +11,7 @@ mod image_security;
 mod jaas_file;
 mod kafka_keys;
 mod logging;
+pub mod mounts;
 mod server_config;
 
 use std::sync::Arc;

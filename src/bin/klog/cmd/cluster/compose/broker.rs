@@ -41,7 +41,7 @@ impl Broker {
         let words: Vec<String> = arguments.filter(|word| word != "-daemon").collect();
         let arguments = Arguments::parse(&words.iter().map(String::as_str).collect::<Vec<_>>());
         let file = arguments.operands.first().map(|path| service.working_dir.join(path));
-        let file = file.filter(|path| service.mounts.resolve(path).is_ok());
+        let file = file.filter(|path| service.mounts.covers(path));
         let variables = variables(service, script, setup);
         let container = Container::read(&variables, &service.mounts, file.as_deref(), &arguments.all("override"));
         let mut container = container.map_err(|failure| service.blame(failure))?;

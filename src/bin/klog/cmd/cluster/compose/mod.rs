@@ -2,16 +2,19 @@
 //!
 //! `yaml`, `variables`, `project` and `service` follow the Compose specification. `role` recognizes each service, and `shell`, `script`
 //! and `setup` read what its command would create. `broker`, `redpanda`, `listeners` and `nodes` turn the brokers into nodes.
+//! `program_config` and `services` replace the schema registry and the UI.
 //! Nothing in a project is ever executed, and no address in it is bound or dialled.
 
 mod broker;
 mod listeners;
 mod nodes;
+mod program_config;
 mod project;
 mod redpanda;
 mod role;
 mod script;
 mod service;
+mod services;
 mod setup;
 mod shell;
 mod summary;
@@ -28,6 +31,7 @@ use crate::error::Failure;
 use crate::output::Output;
 use broker::Broker;
 pub use project::{Project, is_compose_file};
+use redpanda::BuiltinRegistry;
 use role::Role;
 use script::Script;
 use service::{HostPort, Service};
@@ -35,19 +39,6 @@ use setup::{Contribution, Setup};
 use summary::Row;
 pub use summary::{Summary, check_owner};
 
-/// The container ports of the known UIs.
-const UI_PORTS: [u16; 5] = [8080, 9000, 9021, 8000, 3000];
-/// Parts of the variables with which those UIs get a login. Their credentials for the brokers have other names.
-const UI_LOGIN_VARIABLES: [&str; 8] = [
-    "AUTH_TYPE",
-    "SPRING_SECURITY_",
-    "CDK_ADMIN_",
-    "_AUTH_ENABLED",
-    "AUTHENTICATION_METHOD",
-    "AUTH_PROVIDER",
-    "LOGIN_",
-    "MICRONAUT_SECURITY",
-];
 /// How many topics a row of the table names.
 const NAMES_SHOWN_MAX: usize = 8;
 
@@ -55,13 +46,18 @@ const NAMES_SHOWN_MAX: usize = 8;
 pub struct Flags<'a> {
     pub port: Option<PortChoice>,
     pub changes: &'a [OptionChange],
+    /// Returns the host of an earlier `--expose`, given the project's name.
+    pub saved_expose: &'a dyn Fn(&str) -> Option<String>,
 }
 
 /// Reads the project of `first` and the files that override it, and prints its warnings.
 pub fn load(first: &Path, overrides: &[PathBuf], flags: &Flags<'_>, out: Output) -> Result<(Description, Environment, Summary), Failure> {
     let project = Project::read(first, overrides)?;
     let services = project.services()?;
-    let mut translation = Translation { flags, setup: Setup::default(), rows: Vec::new(), ports: Vec::new(), changes: Vec::new() };
+    let by_flag =
+        flags.changes.iter().rev().find_map(|change| if let OptionChange::Expose(host) = change { Some(host.clone()) } else { None });
+    let expose = by_flag.unwrap_or_else(|| (flags.saved_expose)(&project.name));
+    let mut translation = Translation { flags, expose, setup: Setup::default(), rows: Vec::new(), ports: Vec::new(), changes: Vec::new() };
     let active = translation.recognize(&services);
     let (brokers, builtin_registries) = translation.read_brokers(&active)?;
     if brokers.is_empty() {
@@ -98,8 +94,8 @@ pub fn load(first: &Path, overrides: &[PathBuf], flags: &Flags<'_>, out: Output)
     Ok((description, Environment::of_compose_file(first, changes, &setup.users)?, summary))
 }
 
-/// A service and one of its published ports.
-type ServicePort<'s> = (&'s Service, HostPort);
+/// A Redpanda broker and its schema registry.
+type ServiceRegistry<'s> = (&'s Service, BuiltinRegistry);
 
 /// A service that Compose would start.
 struct Active<'a> {
@@ -110,6 +106,8 @@ struct Active<'a> {
 
 struct Translation<'a> {
     flags: &'a Flags<'a>,
+    /// The host at which containers reach the cluster.
+    expose: Option<String>,
     setup: Setup,
     rows: Vec<Row>,
     ports: Vec<(HostPort, String)>,
@@ -158,12 +156,12 @@ impl Translation<'_> {
         active
     }
 
-    /// Reads all scripts, then the brokers, which they may configure. Also returns the ports of Redpanda's registry.
-    fn read_brokers<'s>(&mut self, active: &[Active<'s>]) -> Result<(Vec<Broker>, Vec<ServicePort<'s>>), Failure> {
+    /// Reads all scripts, then the brokers, which they may configure. Also returns Redpanda's registries.
+    fn read_brokers<'s>(&mut self, active: &[Active<'s>]) -> Result<(Vec<Broker>, Vec<ServiceRegistry<'s>>), Failure> {
         let is_broker = |each: &&Active| each.role == Role::Broker;
         for each in active.iter().filter(is_broker) {
             self.require(each.service)?;
-            self.setup.add_variable(each.service);
+            self.setup.add_variables(each.service);
             self.setup.add_script(each.service, &each.script, true);
         }
         for each in active.iter().filter(|each| !matches!(each.role, Role::Broker | Role::Registry | Role::Ui)) {
@@ -172,6 +170,10 @@ impl Translation<'_> {
                 self.require(each.service)?;
                 self.add_row(each.service, action, None, detail);
             }
+        }
+        let scripts: Vec<&Script> = active.iter().map(|each| &each.script).collect();
+        for each in active.iter().filter(|each| matches!(each.role, Role::Broker | Role::Tool)) {
+            self.setup.warn_unapplied(each.service, &scripts);
         }
         let (mut brokers, mut registries, mut ignored, mut founder) = (Vec::new(), Vec::new(), BTreeSet::<String>::new(), None);
         for &Active { service, ref script, .. } in active.iter().filter(is_broker) {
@@ -182,7 +184,7 @@ impl Translation<'_> {
                     let reason = format!("it has no --seeds, so it forms another cluster than service '{other}'");
                     return Err(service.error_at(&service.command_location, &reason).hint(nodes::SEVERAL_CLUSTERS));
                 }
-                registries.extend(redpanda.registry.map(|port| (service, port)));
+                registries.extend(redpanda.registry.map(|registry| (service, registry)));
                 ignored.extend(redpanda.ignored);
                 translated = Some(redpanda.service);
             }
@@ -202,89 +204,6 @@ impl Translation<'_> {
         Ok((brokers, registries))
     }
 
-    /// Replaces the first schema registry and the first UI.
-    fn add_services(&mut self, active: &[Active], builtin: &[(&Service, HostPort)], saved: &mut ComposeProject) -> Result<(), Failure> {
-        for &Active { service, role, .. } in active.iter().filter(|each| matches!(each.role, Role::Registry | Role::Ui)) {
-            let kind = if role == Role::Registry { cluster::Service::Registry } else { cluster::Service::Console };
-            let configured = match kind {
-                cluster::Service::Registry => service.variable("SCHEMA_REGISTRY_LISTENERS").or(Some("8081")),
-                _ => service.variable("SERVER_PORT"),
-            };
-            let configured = configured.and_then(|address| address.trim_end_matches('/').rsplit(':').next()?.parse::<u16>().ok());
-            let others = UI_PORTS.into_iter().chain(service.ports.iter().map(|mapping| *mapping.container.start()));
-            let port = configured.into_iter().chain(others).find_map(|port| service.host_port(port));
-            if let Some(reason) =
-                self.reason_to_skip(kind).or((port.is_none() && role == Role::Ui).then(|| "it publishes no port".to_owned()))
-            {
-                self.add_row(service, "skipped", None, reason);
-                continue;
-            }
-            self.require(service)?;
-            if role == Role::Registry {
-                self.check_registry(service)?;
-            } else {
-                let is_on =
-                    |name: &String| service.variable(name).is_some_and(|value| !is_off(value) && !value.eq_ignore_ascii_case("none"));
-                let has = |part: &str| service.environment.keys().any(|name| name.contains(part) && is_on(name));
-                saved.console_needs_token = UI_LOGIN_VARIABLES.into_iter().any(has);
-                saved.console_is_read_only = has("READONLY");
-            }
-            let detail = match (role, saved.console_needs_token) {
-                (Role::Registry, _) => "by klog's schema registry",
-                (_, true) => "by klog's console, with a token in its URL instead of the login",
-                (_, false) => "by klog's console",
-            };
-            self.add_service(service, kind, port.as_ref(), detail)?;
-        }
-        for (service, port) in builtin {
-            match self.reason_to_skip(cluster::Service::Registry) {
-                Some(reason) => self.add_row(service, "skipped", None, format!("its schema registry: {reason}")),
-                None => self.add_service(service, cluster::Service::Registry, Some(port), "its schema registry, by klog's")?,
-            }
-        }
-        Ok(())
-    }
-
-    fn reason_to_skip(&self, kind: cluster::Service) -> Option<String> {
-        if self.flags.changes.contains(&OptionChange::Without(kind)) {
-            return Some(format!("--without {kind}"));
-        }
-        let first = self.rows.iter().find(|row| matches!(row.target, Some((Target::Service(other), _)) if other == kind))?;
-        Some(format!("klog runs one {kind}, in place of {}", first.service))
-    }
-
-    fn add_service(&mut self, service: &Service, kind: cluster::Service, port: Option<&HostPort>, detail: &str) -> Result<(), Failure> {
-        let by_flag = self.flags.changes.iter().find_map(|change| match change {
-            OptionChange::With(other, port) if *other == kind => *port,
-            _ => None,
-        });
-        let port = match by_flag.or(self.flags.port.filter(|choice| *choice == PortChoice::Auto).map(|_| 0)) {
-            Some(port) => port,
-            None => self.reserve(port, service)?,
-        };
-        self.changes.push(OptionChange::With(kind, Some(port)));
-        self.add_row(service, "replaced", Some((Target::Service(kind), planned_address("http://127.0.0.1", port))), detail);
-        Ok(())
-    }
-
-    fn check_registry(&mut self, service: &Service) -> Result<(), Failure> {
-        for (name, value) in service.environment.iter().filter(|(_, value)| !is_off(value)) {
-            let location = service.variable_locations.get(name).unwrap_or(&service.location);
-            let is_security = ["AUTHENTICATION_METHOD", "RESOURCE_EXTENSION_CLASS", "AUTHFILE"].iter().any(|end| name.ends_with(end))
-                && !value.eq_ignore_ascii_case("none")
-                || name == "SCHEMA_REGISTRY_LISTENERS" && value.contains("https://");
-            if is_security {
-                let failure = service.error_at(location, &format!("klog cannot apply the security setting {name}"));
-                return Err(failure.hint("skip the registry with --without registry, and secure one with 'klog schema serve'"));
-            }
-            if name.ends_with("COMPATIBILITY_LEVEL") && !value.eq_ignore_ascii_case("backward") {
-                let reason = format!("{name} is not applied; set it with 'klog schema compatibility'");
-                self.setup.warnings.insert(service.error_at(location, &reason).message);
-            }
-        }
-        Ok(())
-    }
-
     /// Adds a row for each remaining service, and names those that would not find the brokers.
     fn add_skipped(&mut self, active: &[Active], brokers: &[Broker]) {
         let servers: Vec<&Service> = brokers.iter().map(|broker| &broker.service).collect();
@@ -296,7 +215,7 @@ impl Translation<'_> {
             let kind = if service.image_name().contains("connect") { "Kafka Connect" } else { "this image" };
             let detail = match (role, role::reference_to(service, &servers)) {
                 (Role::ZooKeeper, _) => "klog needs no ZooKeeper".to_owned(),
-                (Role::Tool, _) => "it has a broker's image, but starts no broker and creates no topics".to_owned(),
+                (Role::Tool, _) => "it has a broker's image, but klog recognizes no broker and no topics in its command".to_owned(),
                 (_, None) => format!("klog does not replace {kind}"),
                 (_, Some(reference)) => {
                     clients.push(service.name.as_str());
@@ -305,7 +224,7 @@ impl Translation<'_> {
             };
             self.add_row(service, "skipped", None, detail);
         }
-        if !clients.is_empty() && !self.flags.changes.iter().any(|change| matches!(change, OptionChange::Expose(Some(_)))) {
+        if !clients.is_empty() && self.expose.is_none() {
             self.setup.warnings.insert(format!(
                 "containers cannot reach klog by a broker's service name: {}. Add --expose HOST and give them the printed addresses",
                 clients.join(", ")
@@ -340,10 +259,6 @@ fn no_broker(location: &str, services: &[Service], active: &[Active]) -> Failure
     // A variable without a value may hide the image.
     let hidden = active.iter().filter(|each| each.service.image.contains('$')).find_map(|each| each.service.error.clone());
     hidden.unwrap_or_else(|| failure.hint("klog knows the broker images of Apache, Confluent, Bitnami, wurstmeister and Redpanda"))
-}
-
-fn is_off(value: &str) -> bool {
-    ["", "false", "disabled"].iter().any(|off| value.eq_ignore_ascii_case(off))
 }
 
 fn planned_address(host: &str, port: u16) -> String {

@@ -8,7 +8,7 @@ use klog::types::BrokerId;
 use super::super::services::Target;
 use super::Translation;
 use super::broker::Broker;
-use super::listeners::{Listener, used_by_host};
+use super::listeners::{Audience, Listener, used_by_host};
 use super::role::is_redpanda;
 use super::service::HostPort;
 use crate::error::Failure;
@@ -20,8 +20,13 @@ impl Translation<'_> {
     pub fn add_nodes(&mut self, brokers: &[Broker], project: &mut ComposeProject) -> Result<Description, Failure> {
         let ids = node_ids(brokers)?;
         // Clients get the addresses of the listeners with the same name, so all nodes serve those of the best published broker.
-        let served = brokers.iter().map(|broker| used_by_host(&broker.listeners)).min_by_key(|used| used[0].audience).unwrap_or_default();
-        project.is_secured = served.iter().any(|listener| listener.protocol != "PLAINTEXT") || brokers.iter().any(Broker::has_authorizer);
+        let mut served =
+            brokers.iter().map(|broker| used_by_host(&broker.listeners)).min_by_key(|used| used[0].audience).unwrap_or_default();
+        let on_loopback_count = served.len();
+        if self.expose.is_some() {
+            served.extend(for_containers(brokers, &served));
+        }
+        project.is_secured = is_secured(brokers, &served);
         if served.len() > PublishedListener::PER_NODE_MAX {
             let reason = format!("klog publishes at most {} listeners of a broker", PublishedListener::PER_NODE_MAX);
             return Err(brokers[0].service.blame(Failure::usage(reason)));
@@ -30,6 +35,7 @@ impl Translation<'_> {
         for (index, (broker, id)) in brokers.iter().zip(ids).enumerate() {
             let mut node = DescribedNode { id, port: Some(PortChoice::Auto), settings: broker.node_configs() };
             let (mut addresses, mut notes) = (Vec::new(), vec![format!("node {id}")]);
+            let mut unserved: Vec<&Listener> = broker.listeners.iter().filter(|listener| listener.port.is_some()).collect();
             for (position, model) in served.iter().enumerate() {
                 let listener = counterpart(broker, model)?;
                 let port = match self.flags.port {
@@ -37,10 +43,13 @@ impl Translation<'_> {
                     Some(choice) => choice.of(index).map_err(Failure::usage)?.filter(|_| position == 0).unwrap_or(0),
                 };
                 // A certificate for local use is more likely to name localhost than its address.
-                let host =
+                let loopback =
                     if listener.protocol.ends_with("SSL") && listener.advertised_host != "127.0.0.1" { "localhost" } else { "127.0.0.1" };
+                let exposed = self.expose.as_deref().filter(|_| position >= on_loopback_count);
+                let host = exposed.unwrap_or(loopback);
                 addresses.push(super::planned_address(host, port));
-                notes.push(describe(listener));
+                notes.push(if exposed.is_some() { format!("listener {} is for containers", listener.name) } else { describe(listener) });
+                unserved.retain(|other| other.name != listener.name);
                 if position == 0 && !project.is_secured {
                     node.port = Some(if port == 0 { PortChoice::Auto } else { PortChoice::From(port) });
                     continue;
@@ -54,6 +63,13 @@ impl Translation<'_> {
                     port_fixed: port != 0,
                     configs: broker.security_of(listener, &mut self.setup)?,
                 });
+            }
+            for listener in unserved {
+                notes.push(format!("listener {} is not served", listener.name));
+                if listener.audience == Audience::Network {
+                    let can_expose = for_containers(brokers, &served[..on_loopback_count]).iter().any(|other| other.name == listener.name);
+                    self.warn_unserved(broker, listener, can_expose);
+                }
             }
             let has_command = !(broker.service.entrypoint.is_empty() && broker.service.command.is_empty());
             notes.extend((has_command && !is_redpanda(&broker.service)).then(|| "its command is read, not run".to_owned()));
@@ -71,6 +87,38 @@ impl Translation<'_> {
         nodes.sort_by_key(|node| node.id);
         Ok(Description { nodes: Some(nodes), settings, ..Description::default() })
     }
+
+    fn warn_unserved(&mut self, broker: &Broker, listener: &Listener, can_expose: bool) {
+        let Listener { name, advertised_host: host, port: Some(port), .. } = listener else { return };
+        let fix = match can_expose {
+            true => "add --expose HOST to serve it",
+            false => "--expose serves it only if every broker publishes it on a port of its own, with SASL if the project is secured",
+        };
+        let reason = format!("listener {name} is not served, because it advertises {host} and klog binds only loopback; {fix}");
+        self.setup.warnings.insert(broker.service.error_at(&port.location, &reason).message);
+    }
+}
+
+fn is_secured(brokers: &[Broker], served: &[&Listener]) -> bool {
+    served.iter().any(|listener| listener.protocol != "PLAINTEXT") || brokers.iter().any(Broker::has_authorizer)
+}
+
+/// Returns the listeners that `--expose` adds to `on_loopback`: those that advertise the host by a name such as `host.docker.internal`.
+fn for_containers<'a>(brokers: &'a [Broker], on_loopback: &[&'a Listener]) -> Vec<&'a Listener> {
+    let number = |listener: &Listener| listener.port.as_ref().map(|port| port.number).filter(|number| *number != 0);
+    let has_free_counterpart = |broker: &Broker, model: &Listener| {
+        let taken: Vec<&Listener> = on_loopback.iter().filter_map(|served| counterpart(broker, served).ok()).collect();
+        let is_free =
+            |own: &Listener| taken.iter().all(|other| other.name != own.name && (number(own).is_none() || number(other) != number(own)));
+        broker.listeners.iter().any(|own| own.name == model.name && own.protocol == model.protocol && own.port.is_some() && is_free(own))
+    };
+    let mut listeners: Vec<&Listener> = brokers[0].listeners.iter().filter(|listener| listener.audience == Audience::Network).collect();
+    listeners.retain(|model| brokers.iter().all(|broker| has_free_counterpart(broker, model)));
+    // Other machines must authenticate to a secured cluster, as on its own exposed listener.
+    if is_secured(brokers, &[on_loopback, &listeners].concat()) {
+        listeners.retain(|listener| listener.protocol.starts_with("SASL"));
+    }
+    listeners
 }
 
 /// A broker without an id gets the lowest free one.

@@ -14,6 +14,7 @@ use crate::error::Failure;
 /// How deep `include` and `extends` may nest. The limit also ends a cycle.
 const NESTING_MAX: usize = 16;
 const SERVICES_MAX: usize = 1_000;
+const NAME_VARIABLE: &str = "COMPOSE_PROJECT_NAME";
 
 /// The merged files of a project.
 pub struct Project {
@@ -45,18 +46,15 @@ impl Project {
         let base = first.parent().unwrap_or(Path::new(""));
         let unreadable = |error| Failure::usage(format!("cannot read {}: {error}", first.display()));
         let directory = Path::new(".").join(base).canonicalize().map_err(unreadable)?;
-        let variables = Rc::new(Variables::of_process().with_defaults_from(base)?);
-        let mut project = Project { name: String::new(), directory, variables: Rc::clone(&variables), documents: Vec::new() };
-        for path in std::iter::once(first).chain(overrides.iter().map(PathBuf::as_path)) {
+        let paths: Vec<&Path> = std::iter::once(first).chain(overrides.iter().map(PathBuf::as_path)).collect();
+        let name = project_name(&paths, base, &directory)?;
+        let mut variables = Variables::of_process().with_defaults_from(base)?;
+        variables.set(NAME_VARIABLE, &name);
+        let variables = Rc::new(variables);
+        let mut project = Project { name, directory, variables: Rc::clone(&variables), documents: Vec::new() };
+        for path in paths {
             project.add_file(path, base, &variables, 0)?;
         }
-        let name = match variables.get("COMPOSE_PROJECT_NAME").filter(|name| !name.is_empty()) {
-            Some(name) => name.to_owned(),
-            None if project.name.is_empty() => project.directory.file_name().unwrap_or_default().to_string_lossy().into_owned(),
-            None => project.name.clone(),
-        };
-        let name = name.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric() && !"_-".contains(c), "");
-        project.name = name.trim_start_matches(['_', '-']).to_owned();
         Ok(project)
     }
 
@@ -66,15 +64,15 @@ impl Project {
                 if depth == NESTING_MAX {
                     return Err(error_at(&include.location(), "'include' is circular or nested too deeply"));
                 }
-                let paths = include.get("path").unwrap_or(include).items().iter().map(|path| Ok(directory.join(required_text(path)?)));
-                let paths: Vec<PathBuf> = paths.collect::<Result<_, Failure>>()?;
+                let paths = paths_in(include.get("path").unwrap_or(include), directory)?;
                 let own = include.get("project_directory").map(required_text).transpose()?.map(|own| directory.join(own));
                 let own = own.as_deref().or(paths.first().and_then(|first| first.parent())).unwrap_or(directory);
-                let variables = Rc::new(Variables::clone(variables).with_defaults_from(own)?);
+                let inherited = Variables::clone(variables);
+                let variables = Rc::new(match include.get("env_file").filter(|files| !files.items().is_empty()) {
+                    Some(files) => inherited.with_defaults(&paths_in(files, directory)?)?,
+                    None => inherited.with_defaults_from(own)?,
+                });
                 paths.iter().try_for_each(|path| self.add_file(path, own, &variables, depth + 1))?;
-            }
-            if let Some(name) = document.get("name").filter(|name| depth == 0 && matches!(name.value, Value::Text(_))) {
-                self.name = required_text(name)?;
             }
             self.documents.push(document);
         }
@@ -112,6 +110,29 @@ impl Project {
     pub fn location(&self) -> Option<String> {
         self.documents.iter().find_map(|document| document.get("services")).or(self.documents.first()).map(Node::location)
     }
+}
+
+/// Reads the files for the name alone, because any other value may refer to it.
+fn project_name(paths: &[&Path], base: &Path, directory: &Path) -> Result<String, Failure> {
+    let variables = Rc::new(Variables::of_process().with_defaults_from(base)?);
+    let mut in_files = String::new();
+    for path in paths {
+        for document in yaml::read(path, base, &variables)? {
+            if let Some(name) = document.get("name").filter(|name| matches!(name.value, Value::Text(_))) {
+                in_files = required_text(name)?;
+            }
+        }
+    }
+    let of_directory = directory.file_name().unwrap_or_default().to_string_lossy();
+    let names = [variables.get(NAME_VARIABLE).unwrap_or_default(), &in_files, &of_directory];
+    let name = names.into_iter().find(|name| !name.is_empty()).unwrap_or_default();
+    let name = name.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric() && !"_-".contains(c), "");
+    Ok(name.trim_start_matches(['_', '-']).to_owned())
+}
+
+/// Reads one path or a list of them.
+fn paths_in(node: &Node, directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+    node.items().iter().map(|path| Ok(directory.join(required_text(path)?))).collect()
 }
 
 /// The first version of the format has the services at the top level.

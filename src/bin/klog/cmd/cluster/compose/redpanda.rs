@@ -1,19 +1,19 @@
 //! Translates the flags and config files of a Redpanda broker into the variables of a Kafka image.
 
-use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::path::Path;
 
 use klog::config::{Settings, items};
 
+use super::program_config::{is_off, is_one_of};
 use super::role::redpanda_arguments;
 use super::script::Script;
 use super::service::{HostPort, Service};
 use super::setup::{Arguments, Setup};
-use super::yaml::{self, Node, Source, Value};
+use super::yaml;
 use crate::error::Failure;
 
 /// Redpanda's properties and their variables, without `KAFKA_`.
-const EQUIVALENTS: [(&str, &str); 11] = [
+const EQUIVALENTS: [(&str, &str); 12] = [
     ("node_id", "NODE_ID"),
     ("rack", "BROKER_RACK"),
     ("auto_create_topics_enabled", "AUTO_CREATE_TOPICS_ENABLE"),
@@ -24,22 +24,37 @@ const EQUIVALENTS: [(&str, &str); 11] = [
     ("log_retention_ms", "LOG_RETENTION_MS"),
     ("delete_retention_ms", "LOG_RETENTION_MS"),
     ("log_segment_size", "LOG_SEGMENT_BYTES"),
+    ("kafka_sasl_max_reauth_ms", "CONNECTIONS_MAX_REAUTH_MS"),
     ("sasl_mechanisms", "SASL_ENABLED_MECHANISMS"),
 ];
 /// Prefixes of properties that are read separately, or that belong to servers which klog does not run.
 const OTHER_PREFIXES: &str = "kafka_api. advertised_ seed_servers superusers enable_sasl kafka_enable_authorization admin rpc_server \
     pandaproxy rpk. audit schema_registry_client data_directory developer_mode";
+/// The properties that protect the Kafka listeners, and that klog cannot apply.
+const BROKER_SECURITY: [&str; 2] = ["kafka_api_tls.enabled", "sasl_mechanisms_overrides.sasl_mechanisms"];
+/// Those that protect the built-in schema registry.
+const REGISTRY_SECURITY: [&str; 3] = [
+    "schema_registry.schema_registry_api.authentication_method",
+    "schema_registry.schema_registry_api_tls.enabled",
+    "schema_registry_enable_authorization",
+];
 const CONFIG_FILES: [&str; 2] = ["/etc/redpanda/.bootstrap.yaml", "/etc/redpanda/redpanda.yaml"];
 
 pub struct Redpanda {
     /// The service, with a Kafka image's variables.
     pub service: Service,
-    /// The published port of the built-in schema registry.
-    pub registry: Option<HostPort>,
+    /// The built-in schema registry, if it is published.
+    pub registry: Option<BuiltinRegistry>,
     /// Whether the broker joins others instead of founding a cluster.
     pub has_seeds: bool,
     /// The properties that have no effect.
     pub ignored: Vec<String>,
+}
+
+pub struct BuiltinRegistry {
+    pub port: HostPort,
+    /// A security setting that klog cannot apply.
+    pub security: Option<String>,
 }
 
 pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Redpanda, Failure> {
@@ -77,12 +92,13 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
         set("AUTHORIZER_CLASS_NAME", "StandardAuthorizer");
         set("SUPER_USERS", &items(get("superusers").unwrap_or_default()).map(|user| format!("User:{user};")).collect::<String>());
     }
+    if let Some(key) = enabled(&properties, &BROKER_SECURITY) {
+        return Err(unsupported(service, &key));
+    }
     for (key, value) in &properties {
-        let is_security = ["tls", "auth", "sasl", "oidc"].iter().any(|word| key.contains(word));
         match EQUIVALENTS.iter().find(|(own, _)| *own == key.as_str()) {
             Some((_, variable)) => set(variable, value),
             None if OTHER_PREFIXES.split(' ').any(|prefix| key.starts_with(prefix)) => {}
-            None if is_security && !["", "false", "none"].contains(&value.as_str()) => return Err(unsupported(service, key)),
             None if key.starts_with("schema_registry.") => {}
             None => ignored.push(key.clone()),
         }
@@ -98,9 +114,15 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
     let registries = addresses("schema-registry-addr", "REDPANDA_SCHEMA_REGISTRY_ADDRESS", "schema_registry.schema_registry_api");
     let ports = registries.iter().filter_map(|(_, address)| address.rsplit(':').next()?.parse::<u16>().ok());
     let registry = ports.chain(registries.is_empty().then_some(8081)).filter_map(|port| service.host_port(port)).next_back();
+    let registry = registry.map(|port| BuiltinRegistry { port, security: enabled(&properties, &REGISTRY_SECURITY) });
     let has_seeds = arguments.last("seeds").is_some() || properties.keys().any(|key| key.starts_with("seed_servers."));
     let variable_locations = variables.keys().map(|name| (name.clone(), service.command_location.clone())).collect();
     Ok(Redpanda { service: Service { environment: variables, variable_locations, ..service.clone() }, registry, has_seeds, ignored })
+}
+
+/// Returns the first of these properties that is turned on.
+fn enabled(properties: &Settings, names: &[&str]) -> Option<String> {
+    properties.iter().find(|(key, value)| is_one_of(key, names) && !is_off(value)).map(|(key, _)| key.clone())
 }
 
 fn unsupported(service: &Service, setting: &str) -> Failure {
@@ -109,35 +131,20 @@ fn unsupported(service: &Service, setting: &str) -> Failure {
 
 /// Merges the mounted config files, `--set` and `rpk cluster config set`. Keys are dotted paths without `redpanda.`.
 fn properties(service: &Service, arguments: &Arguments<'_>, setup: &Setup) -> Result<Settings, Failure> {
-    let mut properties = Settings::new();
-    let paths = CONFIG_FILES.into_iter().chain(arguments.last("config")).filter_map(|path| service.mounts.resolve(Path::new(path)).ok());
-    for path in paths.filter(|path| path.exists()) {
-        yaml::read(&path, &path, &Rc::default())?.iter().for_each(|document| flatten("", document, &mut properties));
+    let mut entries = Vec::new();
+    for path in CONFIG_FILES.into_iter().chain(arguments.last("config")).filter(|path| service.mounts.may_exist(Path::new(path))) {
+        let text = service.mounts.read_text(Path::new(path)).map_err(|error| error.to_string());
+        let parsed = text.and_then(|text| yaml::parse_flat("", &text));
+        entries.extend(parsed.map_err(|reason| service.error_at(&service.location, &format!("cannot read {path}: {reason}")))?);
     }
-    let source = Rc::new(Source { path: PathBuf::new(), directory: PathBuf::new(), variables: Rc::default() });
     let flags = arguments.all("set");
     let flags = flags.iter().map(|flag| flag.trim_matches(['"', '\'']).split_once('=').unwrap_or((flag, "?")));
     for (key, value) in flags.chain(setup.redpanda_configs.iter().map(|(key, value)| (key.as_str(), value.as_str()))) {
         let key = key.replace('[', ".").replace(']', "");
-        let documents = yaml::parse(value, &source);
-        let documents = documents.map_err(|_| service.error_at(&service.command_location, &format!("cannot read the value of {key}")))?;
-        documents.iter().for_each(|document| flatten(&key, document, &mut properties));
+        let parsed = yaml::parse_flat(&key, value);
+        entries.extend(parsed.map_err(|_| service.error_at(&service.command_location, &format!("cannot read the value of {key}")))?);
     }
-    Ok(properties)
-}
-
-/// A list of strings becomes one comma-separated value.
-fn flatten(key: &str, node: &Node, properties: &mut Settings) {
-    let key = key.trim_start_matches('.').trim_start_matches("redpanda.");
-    let text = |node: &Node| if let Value::Text(text) = &node.value { Some(text.clone()) } else { None };
-    match node.items().iter().map(text).collect::<Option<Vec<_>>>() {
-        Some(texts) if texts.is_empty() => {}
-        Some(texts) => _ = properties.insert(key.to_owned(), texts.join(",")),
-        None if matches!(node.value, Value::List(_)) => {
-            node.items().iter().enumerate().for_each(|(index, item)| flatten(&format!("{key}.{index}"), item, properties));
-        }
-        None => node.entries().iter().for_each(|(name, child)| flatten(&format!("{key}.{name}"), child, properties)),
-    }
+    Ok(entries.into_iter().map(|(key, value)| (key.trim_start_matches("redpanda.").to_owned(), value)).collect())
 }
 
 /// Parses `[NAME://]HOST[:PORT]`.

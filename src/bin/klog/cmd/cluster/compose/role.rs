@@ -2,6 +2,7 @@
 
 use super::script::{self, Script, program_name};
 use super::service::Service;
+use super::setup::mentions_setup;
 
 const BROKER_IMAGES: &str = "kafka kafka-native kafka-kraft bitnami-kafka cp-kafka cp-server cp-enterprise-kafka confluent-local redpanda";
 /// A name with a slash counts only with that owner.
@@ -24,7 +25,7 @@ pub enum Role {
     Other,
 }
 
-/// Reads the service's command and hooks.
+/// Reads the service's command, hooks and health check.
 pub fn script_of(service: &Service) -> Script {
     let mut main = [service.entrypoint.as_slice(), service.command.as_slice()].concat();
     // The entry point of Redpanda's image splits its arguments again and passes them to rpk.
@@ -33,16 +34,21 @@ pub fn script_of(service: &Service) -> Script {
         let words = main.iter().flat_map(|argument| argument.split_whitespace()).skip_while(|word| program_name(word) == "rpk");
         main = std::iter::once("rpk").chain(words).map(str::to_owned).collect();
     }
-    script::read(service, &[std::slice::from_ref(&main), service.hooks.as_slice()].concat())
+    let mut command_lines = vec![main];
+    command_lines.extend_from_slice(&service.hooks);
+    // Some projects create their topics in the health check, so that applications wait for them.
+    if mentions_setup(&service.health_check.join(" ")) {
+        command_lines.push(service.health_check.clone());
+    }
+    script::read(service, &command_lines)
 }
 
 pub fn role_of(service: &Service, script: &Script) -> Role {
     let is_among = |images: &str| images.split(' ').any(|image| format!("/{}", service.image).ends_with(&format!("/{image}")));
     let calls = |program: &str| arguments_of(script, program).is_some();
     // A mounted script of such a name is the project's own.
-    let is_start_script = |word: &String| {
-        START_SCRIPTS.iter().any(|end| word.ends_with(end)) && service.mounts.resolve(&service.working_dir.join(word)).is_err()
-    };
+    let is_start_script =
+        |word: &String| START_SCRIPTS.iter().any(|end| word.ends_with(end)) && !service.mounts.covers(&service.working_dir.join(word));
     let runs_server = service.entrypoint.is_empty() && service.command.is_empty() || script.commands.iter().flatten().any(is_start_script);
     if service.image_name().contains("zookeeper") && service.command.is_empty() || calls("zookeeper-server-start") {
         Role::ZooKeeper

@@ -7,7 +7,7 @@ use klog::config::Settings;
 
 use super::error_at;
 use super::yaml::{Merge, Node, Value};
-use crate::cmd::serve::container::Mounts;
+use crate::cmd::serve::mounts::{Mount, Mounts};
 use crate::error::Failure;
 
 /// A service. Reading one never fails, because a mistake in a service that klog skips does not matter.
@@ -25,6 +25,7 @@ pub struct Service {
     pub command_location: String,
     /// The commands of `post_start`.
     pub hooks: Vec<Vec<String>>,
+    pub health_check: Vec<String>,
     pub environment: Settings,
     /// The location of each variable.
     pub variable_locations: Settings,
@@ -73,6 +74,9 @@ impl Service {
         service.command = last("command").map(|node| service.arguments(node)).unwrap_or_default();
         service.command_location = last("command").or(last("entrypoint")).map_or_else(|| service.location.clone(), Node::location);
         service.hooks = items("post_start").into_iter().filter_map(|hook| Some(service.arguments(hook.get("command")?))).collect();
+        if let Some(test) = all("healthcheck").into_iter().rev().find_map(|check| check.get("test")) {
+            service.health_check = service.health_check_arguments(test);
+        }
         service.working_dir = service.optional_text(last("working_dir")).into();
         service.has_host_network = service.optional_text(last("network_mode")) == "host";
         let replicas = all("deploy").into_iter().rev().find_map(|deploy| deploy.get("replicas"));
@@ -187,6 +191,16 @@ impl Service {
         words.into_iter().take_while(|word| !["&&", "||", ";", "|", "&"].contains(&word.as_str())).collect()
     }
 
+    fn health_check_arguments(&mut self, test: &Node) -> Vec<String> {
+        let words: Vec<String> = test.items().iter().map(|item| self.text(item)).collect();
+        let script = match words.split_first() {
+            Some((kind, arguments)) if kind == "CMD" => return arguments.to_vec(),
+            Some((kind, script)) if kind == "CMD-SHELL" => script,
+            Some(_) | None => &words,
+        };
+        vec!["sh".to_owned(), "-c".to_owned(), script.join(" ")]
+    }
+
     fn set_variable(&mut self, name: String, value: Option<String>, location: String) {
         match value {
             Some(value) => _ = self.environment.insert(name.clone(), value),
@@ -259,16 +273,25 @@ impl Service {
             let (source, rest) = text.split_once(':').unwrap_or(("", &text));
             (source.to_owned(), rest.split(':').next().unwrap_or_default().to_owned(), source.starts_with(['.', '/', '~']))
         };
-        self.mounts.0.push((target.into(), is_bind.then(|| host_path(entry, &source))));
+        let mount = if is_bind { Mount::Bind(host_path(entry, &source)) } else { Mount::Opaque };
+        self.mounts.0.push((target.into(), mount));
     }
 
-    /// Mounts a secret or config whose top-level definition names a file.
+    /// Mounts a secret or config, whose top-level definition has a file, the content, or a variable that holds it.
     fn add_file(&mut self, entry: &Node, definitions: &[&Node], directory: &str) {
         let name = self.text(entry.get("source").unwrap_or(entry));
         let target = Path::new(directory).join(entry.get("target").map_or_else(|| name.clone(), |target| self.text(target)));
-        let file = definitions.iter().rev().find_map(|all| all.get(&name)?.get("file"));
-        let source = file.map(|file| host_path(file, &self.text(file)));
-        self.mounts.0.push((target, source));
+        let attribute = |key: &str| definitions.iter().rev().find_map(|all| all.get(&name)?.get(key));
+        let mount = if let Some(file) = attribute("file") {
+            Mount::Bind(host_path(file, &self.text(file)))
+        } else if let Some(content) = attribute("content") {
+            Mount::Inline(self.text(content).into())
+        } else if let Some(variable) = attribute("environment") {
+            variable.source.variables.get(&self.text(variable)).map_or(Mount::Opaque, |value| Mount::Inline(value.into()))
+        } else {
+            Mount::Opaque
+        };
+        self.mounts.0.push((target, mount));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Collects the topics and users that a project creates, from `KAFKA_CREATE_TOPICS` and from calls of Kafka's tools and rpk.
+//! Collects the topics and users that a project creates, from the images' variables and from calls of Kafka's tools and rpk.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +11,9 @@ use super::service::Service;
 use crate::error::Failure;
 
 const TOPICS_MAX: usize = 10_000;
+/// The variable of wurstmeister's image.
+const TOPICS_VARIABLE: &str = "KAFKA_CREATE_TOPICS";
+const DEBEZIUM_TOPICS_VARIABLE: &str = "CREATE_TOPICS";
 /// The options of these tools that take no value.
 const SWITCHES: &str = "create alter delete list describe if-not-exists if-exists force disable-rack-aware add remove no-confirm verbose v \
     dry d compact ignore-cluster-id ignore-formatted standalone";
@@ -27,6 +30,8 @@ pub struct Setup {
     /// The error to report if the brokers have an authorizer.
     pub acl_error: Option<Failure>,
     pub warnings: BTreeSet<String>,
+    /// The services and names of the variables that were read as lists of topics.
+    read_variables: BTreeSet<(String, &'static str)>,
 }
 
 /// One service's part of the set-up.
@@ -38,10 +43,40 @@ pub struct Contribution {
 }
 
 impl Setup {
-    /// Reads wurstmeister's `NAME:PARTITIONS:REPLICAS:CLEANUP_POLICY,…`.
-    pub fn add_variable(&mut self, service: &Service) {
-        const NAME: &str = "KAFKA_CREATE_TOPICS";
-        let (Some(list), Some(location)) = (service.variable(NAME), service.variable_locations.get(NAME)) else { return };
+    /// Reads a broker's `NAME:PARTITIONS:REPLICAS:CLEANUP_POLICY,…`.
+    pub fn add_variables(&mut self, service: &Service) {
+        self.add_variable(service, TOPICS_VARIABLE);
+        if service.image.contains("debezium") {
+            self.add_variable(service, DEBEZIUM_TOPICS_VARIABLE);
+        }
+    }
+
+    /// Warns about the variables and mounted scripts of a service that look like set-up, but that klog has not applied.
+    /// `scripts` are those of all services, which may share a directory.
+    pub fn warn_unapplied(&mut self, service: &Service, scripts: &[&Script]) {
+        for name in [TOPICS_VARIABLE, DEBEZIUM_TOPICS_VARIABLE] {
+            let (Some(list), Some(location)) = (service.variable(name), service.variable_locations.get(name)) else { continue };
+            let first = list.trim_matches(['"', '\'']).split([':', ',', ';', ' ', '\n']).next().unwrap_or_default();
+            if self.topics.iter().all(|topic| topic.name != first) && !self.read_variables.contains(&(service.name.clone(), name)) {
+                let reason = format!("klog does not know what this service does with {name}, so topics may be missing");
+                self.warnings.insert(service.error_at(location, &reason).message);
+            }
+        }
+        for path in service.mounts.files() {
+            if path.extension().is_some_and(|extension| extension != "sh" && extension != "bash") {
+                continue;
+            }
+            let Ok(text) = service.mounts.read_text(&path) else { continue };
+            if mentions_setup(&text) && scripts.iter().all(|script| !script.files.contains(&text)) {
+                let reason = format!("klog finds no command that runs {}, so topics or users may be missing", path.display());
+                self.warnings.insert(service.error_at(&service.command_location, &reason).message);
+            }
+        }
+    }
+
+    fn add_variable(&mut self, service: &Service, name: &'static str) {
+        let (Some(list), Some(location)) = (service.variable(name), service.variable_locations.get(name)) else { return };
+        self.read_variables.insert((service.name.clone(), name));
         let separator = service.environment.get("KAFKA_CREATE_TOPICS_SEPARATOR").filter(|separator| !separator.is_empty());
         let separator = separator.map_or(",", |separator| if separator.contains("\\n") { "\n" } else { separator.as_str() });
         for entry in list.trim_matches(['"', '\'']).split(separator).map(str::trim).filter(|entry| !entry.is_empty()) {
@@ -49,7 +84,7 @@ impl Setup {
             let field = |index: usize| fields.get(index).copied().filter(|field| !field.is_empty());
             let policy = Vec::from_iter(field(3).map(|policy| format!("cleanup.policy={policy}")));
             if let Err(reason) = self.create(fields[0], field(1), field(2), &policy) {
-                self.warnings.insert(service.error_at(location, &format!("skipped an entry of {NAME}: {reason}")).message);
+                self.warnings.insert(service.error_at(location, &format!("skipped an entry of {name}: {reason}")).message);
             }
         }
     }
@@ -264,7 +299,8 @@ fn count(topic: &str, text: Option<&str>) -> Result<Option<i32>, String> {
     }
 }
 
-fn mentions_setup(text: &str) -> bool {
+/// Whether a command or script appears to create topics, users or ACLs.
+pub fn mentions_setup(text: &str) -> bool {
     let has_all = |parts: [&str; 2]| parts.iter().all(|part| text.contains(part));
     [["kafka-topics", "--create"], ["rpk", " create"], ["kafka-configs", "--alter"], ["kafka-acls", "--add"]].into_iter().any(has_all)
 }

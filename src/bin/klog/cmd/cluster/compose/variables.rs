@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use klog::config::{Settings, text};
@@ -34,15 +34,27 @@ impl Variables {
     }
 
     /// Adds the variables of `directory/.env` that are not set yet.
-    pub fn with_defaults_from(mut self, directory: &Path) -> Result<Variables, Failure> {
+    pub fn with_defaults_from(self, directory: &Path) -> Result<Variables, Failure> {
         let path = directory.join(".env");
         // Python projects often have a directory of this name.
-        if path.is_file() {
-            let mut defaults: Settings = self.read_env_file(&path)?.into_iter().map(|(name, value, _)| (name, value)).collect();
-            defaults.append(&mut self.values);
-            self.values = defaults;
+        if path.is_file() { self.with_defaults(&[path]) } else { Ok(self) }
+    }
+
+    /// Adds the variables of these files that are not set yet. A later file overrides earlier ones, and may refer to them.
+    pub fn with_defaults(mut self, paths: &[PathBuf]) -> Result<Variables, Failure> {
+        let fixed = self.values.clone();
+        for path in paths {
+            for (name, value, _) in self.read_env_file(path)? {
+                if !fixed.contains_key(&name) {
+                    self.values.insert(name, value);
+                }
+            }
         }
         Ok(self)
+    }
+
+    pub fn set(&mut self, name: &str, value: &str) {
+        self.values.insert(name.to_owned(), value.to_owned());
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {

@@ -83,6 +83,37 @@ pub fn read(path: &Path, directory: &Path, variables: &Rc<Variables>) -> Result<
     parse(&text, &source).map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))
 }
 
+/// Parses the config of a program into dotted keys below `key`, and their values. A list of strings becomes one comma-separated value.
+pub fn parse_flat(key: &str, text: &str) -> Result<Vec<(String, String)>, String> {
+    let source = Rc::new(Source { path: PathBuf::new(), directory: PathBuf::new(), variables: Rc::default() });
+    let mut entries = Vec::new();
+    for document in parse(text, &source)? {
+        flatten(key, &document, &mut entries)?;
+    }
+    Ok(entries)
+}
+
+fn flatten(key: &str, node: &Node, entries: &mut Vec<(String, String)>) -> Result<(), String> {
+    let key = key.trim_start_matches('.');
+    node.source.variables.spend(key.len())?;
+    let text = |node: &Node| if let Value::Text(text) = &node.value { Some(text.clone()) } else { None };
+    match node.items().iter().map(text).collect::<Option<Vec<_>>>() {
+        Some(texts) if texts.is_empty() => {}
+        Some(texts) => entries.push((key.to_owned(), texts.join(","))),
+        None if matches!(node.value, Value::List(_)) => {
+            for (index, item) in node.items().iter().enumerate() {
+                flatten(&format!("{key}.{index}"), item, entries)?;
+            }
+        }
+        None => {
+            for (name, child) in node.entries() {
+                flatten(&format!("{key}.{name}"), child, entries)?;
+            }
+        }
+    }
+    Ok(())
+}
+
 pub fn parse(text: &str, source: &Rc<Source>) -> Result<Vec<Node>, String> {
     let mut open = 0_usize;
     for (line, number) in text.lines().zip(1..) {

@@ -5,10 +5,11 @@
 
 mod words;
 
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::rc::Rc;
 
-use klog::config::{Settings, text};
+use klog::config::Settings;
 
 use super::service::Service;
 use super::shell::{self, Link, NESTING_MAX, Statement, Step};
@@ -21,6 +22,8 @@ const SEPARATOR: &str = "\x1f";
 /// How much work the scripts of one service may take, in bytes of text.
 const WORK_MAX: usize = 16 << 20;
 const STEP_WORK: usize = 128;
+/// The directories on the `PATH` of the brokers' images.
+const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/kafka/bin:/opt/bitnami/kafka/bin";
 
 /// What a service's commands would do.
 #[derive(Default)]
@@ -30,6 +33,8 @@ pub struct Script {
     pub exports: Settings,
     /// Text that was not interpreted.
     pub skipped: Vec<String>,
+    /// The text of each script file that was read.
+    pub files: BTreeSet<String>,
     /// The scripts that could not be opened, each with the reason.
     pub missing: Vec<String>,
     pub is_too_long: bool,
@@ -312,8 +317,8 @@ impl Reader<'_> {
             true => (Some(operand.clone()), parameters.get(1..).unwrap_or_default()),
             false => {
                 self.script.commands.push(operands.to_vec());
-                let is_script = is_shell || operand.contains('/') || operand.ends_with(".sh");
-                (is_script.then(|| self.file(operand)).flatten(), parameters)
+                let is_script = is_shell || operand.contains('/') || operand.ends_with(".sh") || self.find_on_path(operand).is_some();
+                (if is_script { self.file(operand) } else { None }, parameters)
             }
         };
         // A child process does not change the variables of its parent.
@@ -329,8 +334,33 @@ impl Reader<'_> {
 
     /// Reads a mounted script.
     fn file(&mut self, path: &str) -> Option<String> {
-        let text = self.service.mounts.resolve(&self.directory.join(Path::new(path))).and_then(text::read);
-        text.map_err(|error| self.script.missing.push(format!("{path}: {error}"))).ok()
+        let Service { mounts, .. } = self.service;
+        let relative = self.directory.join(path);
+        let found = if mounts.may_exist(&relative) { relative } else { self.find_on_path(path).unwrap_or(relative) };
+        match mounts.read_text(&found) {
+            Ok(text) => {
+                self.script.files.insert(text.clone());
+                Some(text)
+            }
+            Err(error) => {
+                self.script.missing.push(format!("{path}: {error}"));
+                None
+            }
+        }
+    }
+
+    /// Finds a mounted program by its name.
+    fn find_on_path(&mut self, name: &str) -> Option<PathBuf> {
+        if name.contains('/') || name.contains(UNKNOWN) {
+            return None;
+        }
+        let own = self.variables.get("PATH").cloned().unwrap_or_default();
+        if !self.spend(own.len() * self.service.mounts.0.len()) {
+            return None;
+        }
+        let directories = own.split(':').chain(IMAGE_PATH.split(':')).filter(|directory| !directory.is_empty());
+        let mut candidates = directories.map(|directory| self.directory.join(directory).join(name));
+        candidates.find(|path| self.service.mounts.may_exist(path))
     }
 }
 

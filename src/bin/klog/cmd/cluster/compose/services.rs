@@ -1,0 +1,230 @@
+//! Replaces a project's schema registry and UI with klog's, and carries over or reports the settings that protect them.
+//!
+//! A setting counts only by its whole name. Parts of names mislead: these programs also have logins and TLS for reaching the brokers.
+
+use klog::cluster::{self, ComposeProject, OptionChange, PortChoice};
+
+use super::super::services::Target;
+use super::program_config::{ProgramConfig, Setting, is_off};
+use super::redpanda::BuiltinRegistry;
+use super::role::Role;
+use super::service::{HostPort, Service};
+use super::{Active, Translation, planned_address};
+use crate::error::Failure;
+
+/// The container ports of the known UIs.
+const UI_PORTS: [u16; 5] = [8080, 9000, 9021, 8000, 3000];
+const UI_PORT_SETTINGS: [&str; 3] = ["server.port", "micronaut.server.port", "server.listenPort"];
+const UI_LOGIN: &[&str] = &[
+    // Kafka UI, kafka-console-ui
+    "auth.type",
+    "auth.enabled",
+    "auth.enable",
+    // AKHQ
+    "micronaut.security.enabled",
+    // Redpanda Console
+    "login.enabled",
+    "authentication.basic.enabled",
+    "authentication.oidc.enabled",
+    // Conduktor
+    "cdk.admin.email",
+    "cdk.admin.password",
+    "admin.email",
+    // Control Center
+    "control.center.rest.authentication.method",
+    "confluent.controlcenter.rest.authentication.method",
+    // CMAK
+    "kafka.manager.auth.enabled",
+    "kafka.manager.ldap.enabled",
+    "basicAuthentication.enabled",
+    // Kpow, Kouncil, kafka-map
+    "auth.provider.type",
+    "kouncil.auth.active-provider",
+    "default.password",
+];
+/// Spring Boot uses TLS if it has a certificate, unless this is off.
+const SPRING_TLS_SWITCH: [&str; 1] = ["server.ssl.enabled"];
+const SPRING_TLS: [&str; 4] = ["server.ssl.enabled", "server.ssl.key-store", "server.ssl.certificate", "server.ssl.bundle"];
+const UI_TLS: [&str; 6] = [
+    "micronaut.ssl.enabled",
+    "micronaut.server.ssl.enabled",
+    "server.tls.enabled",
+    "cdk.platform.https.cert.path",
+    "platform.https.cert.path",
+    "enable.https",
+];
+const UI_LISTENERS: [&str; 2] = ["control.center.rest.listeners", "confluent.controlcenter.rest.listeners"];
+const KAFKA_UI_READ_ONLY: [&str; 1] = ["kafka.clusters.readOnly"];
+const AKHQ_DEFAULT_GROUP: [&str; 1] = ["akhq.security.default-group"];
+/// The console cannot forbid only one of these.
+const KAFDROP_WRITES: [&str; 2] = ["topic.deleteEnabled", "topic.createEnabled"];
+
+/// The registries' variables have a prefix that their files omit.
+const REGISTRY_LISTENERS: [&str; 2] = ["schema.registry.listeners", "listeners"];
+const REGISTRY_PROTOCOL_MAP: [&str; 2] = ["schema.registry.listener.protocol.map", "listener.protocol.map"];
+const REGISTRY_SECURITY: &[&str] = &[
+    // Confluent
+    "authentication.method",
+    "schema.registry.authentication.method",
+    "resource.extension.class",
+    "schema.registry.resource.extension.class",
+    "schema.registry.schema.registry.resource.extension.class",
+    "rest.servlet.initializor.classes",
+    "schema.registry.rest.servlet.initializor.classes",
+    // Karapace
+    "registry_authfile",
+    "karapace_registry_authfile",
+    "server_tls_certfile",
+    "karapace_server_tls_certfile",
+    "sasl_oauthbearer_authorization_enabled",
+    "karapace_sasl_oauthbearer_authorization_enabled",
+];
+const REGISTRY_COMPATIBILITY: &[&str] = &[
+    "schema.compatibility.level",
+    "avro.compatibility.level",
+    "schema.registry.compatibility.level",
+    "schema.registry.schema.compatibility.level",
+    "schema.registry.avro.compatibility.level",
+    "compatibility",
+    "karapace_compatibility",
+];
+
+impl Translation<'_> {
+    /// Replaces the first schema registry and the first UI.
+    pub fn add_services(
+        &mut self,
+        active: &[Active],
+        builtin: &[(&Service, BuiltinRegistry)],
+        saved: &mut ComposeProject,
+    ) -> Result<(), Failure> {
+        for each in active {
+            match each.role {
+                Role::Registry => self.add_registry(each.service)?,
+                Role::Ui => self.add_console(each.service, saved)?,
+                Role::Broker | Role::ZooKeeper | Role::Tool | Role::Other => {}
+            }
+        }
+        for (service, registry) in builtin {
+            if let Some(reason) = self.reason_to_skip(cluster::Service::Registry) {
+                self.add_row(service, "skipped", None, format!("its schema registry: {reason}"));
+            } else if let Some(name) = &registry.security {
+                return Err(unsupported_in_registry(service, &service.command_location, name));
+            } else {
+                self.add_service(service, cluster::Service::Registry, Some(&registry.port), "its schema registry, by klog's")?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add_registry(&mut self, service: &Service) -> Result<(), Failure> {
+        if let Some(reason) = self.reason_to_skip(cluster::Service::Registry) {
+            self.add_row(service, "skipped", None, reason);
+            return Ok(());
+        }
+        self.require(service)?;
+        let config = ProgramConfig::read(service);
+        let https = config.all(&REGISTRY_LISTENERS).chain(config.all(&REGISTRY_PROTOCOL_MAP)).find(|setting| uses_https(setting));
+        if let Some(setting) = config.enabled(REGISTRY_SECURITY).or(https) {
+            return Err(unsupported_in_registry(service, &setting.location, &setting.name));
+        }
+        for problem in &config.unreadable {
+            self.warn_at(service, &service.location, &format!("any login or TLS in its config is not applied: cannot read {problem}"));
+        }
+        if let Some(level) = config.all(REGISTRY_COMPATIBILITY).find(|level| !level.value.eq_ignore_ascii_case("backward")) {
+            self.warn_at(service, &level.location, &format!("{} is not applied; set it with 'klog schema compatibility'", level.name));
+        }
+        let configured = config.all(&REGISTRY_LISTENERS).next().map_or("8081", |setting| &setting.value);
+        let port = host_port(service, configured);
+        self.add_service(service, cluster::Service::Registry, port.as_ref(), "by klog's schema registry")
+    }
+
+    fn add_console(&mut self, service: &Service, saved: &mut ComposeProject) -> Result<(), Failure> {
+        if let Some(reason) = self.reason_to_skip(cluster::Service::Console) {
+            self.add_row(service, "skipped", None, reason);
+            return Ok(());
+        }
+        let config = ProgramConfig::read(service);
+        let configured = config.all(&UI_PORT_SETTINGS).next().map_or("", |setting| &setting.value);
+        let Some(port) = host_port(service, configured) else {
+            self.add_row(service, "skipped", None, "it publishes no port");
+            return Ok(());
+        };
+        self.require(service)?;
+        for problem in &config.unreadable {
+            self.warn_at(service, &service.location, &format!("the console requires a token, because klog cannot read {problem}"));
+        }
+        saved.console_needs_token = config.enabled(UI_LOGIN).is_some() || !config.unreadable.is_empty();
+        saved.console_is_read_only = is_read_only(&config);
+        if let Some(setting) = ui_tls(&config) {
+            let reason = format!("klog cannot apply its TLS setting {}", setting.name);
+            self.warn_at(service, &setting.location, &format!("{reason}; add --with console for a console over plain HTTP"));
+            self.add_row(service, "skipped", None, reason);
+            return Ok(());
+        }
+        let mut detail = "by klog's console".to_owned();
+        if saved.console_is_read_only {
+            detail += ", read-only";
+        }
+        if saved.console_needs_token {
+            detail += ", with a token in its URL instead of the login";
+        }
+        self.add_service(service, cluster::Service::Console, Some(&port), &detail)
+    }
+
+    fn warn_at(&mut self, service: &Service, location: &str, reason: &str) {
+        self.setup.warnings.insert(service.error_at(location, reason).message);
+    }
+
+    fn reason_to_skip(&self, kind: cluster::Service) -> Option<String> {
+        if self.flags.changes.contains(&OptionChange::Without(kind)) {
+            return Some(format!("--without {kind}"));
+        }
+        let first = self.rows.iter().find(|row| matches!(row.target, Some((Target::Service(other), _)) if other == kind))?;
+        Some(format!("klog runs one {kind}, in place of {}", first.service))
+    }
+
+    fn add_service(&mut self, service: &Service, kind: cluster::Service, port: Option<&HostPort>, detail: &str) -> Result<(), Failure> {
+        let by_flag = self.flags.changes.iter().find_map(|change| match change {
+            OptionChange::With(other, port) if *other == kind => *port,
+            _ => None,
+        });
+        let port = match by_flag.or(self.flags.port.filter(|choice| *choice == PortChoice::Auto).map(|_| 0)) {
+            Some(port) => port,
+            None => self.reserve(port, service)?,
+        };
+        self.changes.push(OptionChange::With(kind, Some(port)));
+        self.add_row(service, "replaced", Some((Target::Service(kind), planned_address("http://127.0.0.1", port))), detail);
+        Ok(())
+    }
+}
+
+fn is_read_only(config: &ProgramConfig) -> bool {
+    config.enabled(&KAFKA_UI_READ_ONLY).is_some()
+        || config.all(&AKHQ_DEFAULT_GROUP).any(|group| group.value == "reader")
+        || config.all(&KAFDROP_WRITES).any(|setting| is_off(&setting.value))
+}
+
+/// Returns the setting with which a UI serves HTTPS.
+fn ui_tls(config: &ProgramConfig) -> Option<&Setting> {
+    let is_switched_off = config.all(&SPRING_TLS_SWITCH).next().is_some_and(|switch| is_off(&switch.value));
+    let spring = if is_switched_off { None } else { config.enabled(&SPRING_TLS) };
+    spring.or(config.enabled(&UI_TLS)).or(config.all(&UI_LISTENERS).find(|setting| uses_https(setting)))
+}
+
+/// Takes a list of `https://HOST:PORT` or `NAME:https`.
+fn uses_https(setting: &Setting) -> bool {
+    let value = setting.value.to_ascii_lowercase();
+    value.split(',').map(str::trim).any(|item| item.starts_with("https://") || item.ends_with(":https"))
+}
+
+fn unsupported_in_registry(service: &Service, location: &str, name: &str) -> Failure {
+    let failure = service.error_at(location, &format!("klog cannot apply the security setting {name}"));
+    failure.hint("skip the registry with --without registry, and secure one with 'klog schema serve'")
+}
+
+/// Returns where the service publishes the port at the end of `configured`, or else its most likely port.
+fn host_port(service: &Service, configured: &str) -> Option<HostPort> {
+    let configured = configured.trim_end_matches('/').rsplit(':').next().and_then(|port| port.parse::<u16>().ok());
+    let others = UI_PORTS.into_iter().chain(service.ports.iter().map(|mapping| *mapping.container.start()));
+    configured.into_iter().chain(others).find_map(|port| service.host_port(port))
+}
