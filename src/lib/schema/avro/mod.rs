@@ -57,15 +57,15 @@ impl AvroSchema {
     /// Describes a type for a message.
     fn describe(&self, avro_type: &Type) -> String {
         const LISTED_MAX: usize = 20;
+        const NO_NUMBERS: &str = "the decimal takes no numbers, because its schema needs a precision, and a scale from 0 to the precision";
         let label = excerpt(avro_type.label());
         match avro_type {
             Type::Int(Some(temporal)) | Type::Long(Some(temporal)) => temporal.describe(),
             Type::Bytes(Binary::Decimal { precision, scale }) | Type::Fixed(_, _, Binary::Decimal { precision, scale }) => {
                 format!("decimal({precision},{scale})")
             }
-            Type::Bytes(Binary::InvalidDecimal) | Type::Fixed(_, _, Binary::InvalidDecimal) => {
-                "bytes (the decimal takes no numbers, because its schema needs a precision, and a scale from 0 to the precision)".to_owned()
-            }
+            Type::Bytes(Binary::InvalidDecimal) => format!("bytes ({NO_NUMBERS})"),
+            Type::Fixed(_, size, Binary::InvalidDecimal) => format!("fixed {label} of {size} bytes ({NO_NUMBERS})"),
             Type::Bytes(Binary::BigDecimal) => "big-decimal".to_owned(),
             Type::Fixed(_, _, Binary::Uuid) => "uuid".to_owned(),
             Type::Fixed(_, _, Binary::Duration) => format!("duration (an object with {})", DURATION_PARTS.join(", ")),
