@@ -33,7 +33,8 @@ impl ClusterState {
             addresses.push(format!("{ip}:{port} (EXPOSED)"));
         }
         for listener in self.options.published_listeners(node) {
-            addresses.push(format!("{HOST}:{} ({})", listener.port, listener.name));
+            let ip = self.options.exposed_ip().filter(|_| listener.is_exposed()).unwrap_or(HOST);
+            addresses.push(format!("{ip}:{} ({})", listener.port, listener.name));
         }
         // The client listener replaces the first configured one. The node binds the others itself.
         let settings = self.settings_of(node);
