@@ -408,7 +408,7 @@ impl<D: Disk> Quorum<D> {
 
     /// Reports that a node's process has exited.
     pub fn peer_gone(&mut self, node: BrokerId) {
-        self.forget_report(node);
+        self.forget_exited_peer(node);
         if self.wal.check().is_err() {
             return;
         }

@@ -137,9 +137,11 @@ impl<D: Disk> Quorum<D> {
         since
     }
 
-    /// Returns this node and the members that have recently responded to it as their leader.
+    /// Returns this leader and the members that have accepted an entry of its term and responded recently. A rejection is a response too.
     pub(super) fn followers(&self) -> BTreeSet<BrokerId> {
-        self.responded_at.keys().copied().filter_map(node_of).chain([self.config.me]).collect()
+        let raft = &self.node.raft;
+        let has_accepted = |id: &u64| raft.prs().get(*id).is_some_and(|progress| raft.raft_log.match_term(progress.matched, raft.term));
+        self.responded_at.keys().copied().filter(has_accepted).filter_map(node_of).chain([self.config.me]).collect()
     }
 
     /// Returns false for a candidate whose log looks up to date to Raft but lacks entries that are committed here. If it won, the majority

@@ -68,6 +68,14 @@ impl<D: Disk> Quorum<D> {
         self.reports.received.remove(&peer);
     }
 
+    /// Withdraws the report of a peer whose port refuses connections. A configured voter is still awaited, because it may be starting too.
+    pub(super) fn forget_exited_peer(&mut self, peer: BrokerId) {
+        self.reports.received.remove(&peer);
+        if !self.config.voters.contains(&peer) {
+            self.reports.missing.remove(&peer);
+        }
+    }
+
     pub(super) fn tick_reports(&mut self) {
         self.reports.wait_ticks_left = self.reports.wait_ticks_left.saturating_sub(1);
         if self.reports.wait_ticks_left == 0 || self.was_led {

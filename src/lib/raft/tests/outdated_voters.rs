@@ -183,6 +183,47 @@ fn the_only_voter_leads_once_its_learners_have_reported_or_the_wait_ends() {
 }
 
 #[test]
+fn the_only_voter_keeps_waiting_for_a_configured_voter_that_has_not_started() {
+    let mut cluster = TestCluster::new(1, 11);
+    commit(&mut cluster, 1, 1);
+    cluster.crash(1);
+    cluster.voters.insert(id(2));
+    cluster.report_wait_ticks = Some(3 * ELECTION_TICKS);
+    cluster.start(1);
+    cluster.quorum(1).peer_gone(id(2));
+    assert_eq!(cluster.steps_until(LONG, "it leads", |cluster| cluster.leader() == Some(1)), u64::from(3 * ELECTION_TICKS));
+}
+
+#[test]
+fn a_node_that_rejects_a_stale_leader_does_not_count_as_its_follower() {
+    let mut current = five_nodes(1);
+    let backups = BTreeMap::from([(1, back_up(&current, 1))]);
+    change_voters(&mut current, 1, 2);
+    for (from, to) in [(1, 2), (2, 1), (1, 2)] {
+        current.quorum(from).transfer_to(id(to)).expect("leads");
+        current.steps_until(LONG, "it leads", |cluster| cluster.leader() == Some(to));
+    }
+    let mut stale = run_apart(1, backups);
+
+    // Node 2 responds with its higher term. Node 1 then elects itself again, in a term above that.
+    for _ in 0..3 {
+        let message = next_message(&mut stale, 1, 2);
+        current.quorum(2).receive(message).expect("is valid");
+        let mut outputs = Vec::new();
+        current.quorum(2).drain(&mut outputs).expect("writes");
+        for output in outputs {
+            if let Output::Send { to, message } = output
+                && to == id(1)
+            {
+                stale.quorum(1).receive(message).expect("is valid");
+            }
+        }
+    }
+    assert!(stale.quorum(1).status().term > current.quorum(2).status().term);
+    assert_eq!(cause_at(&mut current, 2), None);
+}
+
+#[test]
 fn a_leader_that_was_deposed_during_a_change_of_the_voters_catches_up() {
     let mut cluster = five_nodes(3);
     cluster.partition(&[3]);

@@ -33,6 +33,7 @@ impl fmt::Display for Diverged {
                 f,
                 "the cluster has lost metadata that this node has: the log of controller {peer} lacks committed entries up to \
                  {commit_index}. A majority of the voters was probably restored from backups. This node has kept all its files.\n\
+                 If any voter is down, first start it and then this node again: it may have newer metadata than both.\n\
                  To recover with this node's metadata, and discard the cluster's changes since the restore:\n  \
                  1. Stop all nodes. If several print this message, use the one with the highest entry, and skip steps 2 and 3 on the rest.\n  \
                  2. In the data directory of every other node, run: mv {QUORUM} {DIVERGED_QUORUM}\n  \
