@@ -415,6 +415,22 @@ async fn the_internal_topics_grow_with_the_cluster() {
     cluster.await_in_sync("t", 1);
 }
 
+#[tokio::test]
+async fn a_node_that_starts_alone_expires_nothing_until_another_confirms_its_clock() {
+    let mut cluster = Cluster::new(&[1], &["log.retention.check.interval.ms=20", "log.initial.task.delay.ms=0"]);
+    cluster.start(&[1]);
+    cluster.start(&[2]);
+    cluster.stop(&[2]);
+    cluster.stop(&[1]);
+    cluster.start(&[1]);
+    cluster.klog("topic create brief --assign 1 -c retention.ms=1").assert_success();
+    cluster.produce("brief", "a\n");
+    cluster.await_log(1, "no majority of the nodes' clocks");
+    assert_eq!(cluster.consume("brief"), "a\n");
+    cluster.start(&[2]);
+    until("retention resumes", TEST_TIMEOUT, || cluster.consume("brief").is_empty().then_some(()));
+}
+
 #[test]
 fn a_local_cluster_remembers_its_voters() {
     let sandbox = Sandbox::with_nodes(3);

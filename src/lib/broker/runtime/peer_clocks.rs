@@ -48,6 +48,8 @@ struct Readings {
     peers: BTreeMap<BrokerId, i64>,
     /// The last origin on which a majority of two or more clocks agreed.
     agreed_us: Option<i64>,
+    /// Whether the cluster has other nodes, even if none has sent its time.
+    has_members: bool,
 }
 
 impl Default for PeerClocks {
@@ -96,9 +98,11 @@ impl PeerClocks {
         self.update();
     }
 
-    /// Removes the votes of all nodes but `members`.
+    /// Sets the other nodes of the cluster, and removes the votes of any others.
     pub fn retain(&self, members: &[BrokerId]) {
-        self.readings.locked().peers.retain(|id, _| members.contains(id));
+        let mut readings = self.readings.locked();
+        readings.peers.retain(|id, _| members.contains(id));
+        readings.has_members = !members.is_empty();
     }
 
     /// Reads this node's own clock, and sets the cluster time by a new vote.
@@ -125,7 +129,10 @@ impl Readings {
         let mut all: Vec<i64> = self.peers.values().copied().chain([own_us]).collect();
         all.sort_unstable();
         let votes_for = |origin_us: i64| all.iter().filter(|other| agree(**other, origin_us)).count();
-        let has_majority = |origin_us: i64| 2 * votes_for(origin_us) > all.len();
+        // The other replicas would adopt what a lone node expires, so another clock must have confirmed its own.
+        let is_confirmed = self.agreed_us.is_some_and(|agreed_us| agree(agreed_us, own_us));
+        let is_unconfirmed = self.has_members && self.peers.is_empty() && !is_confirmed;
+        let has_majority = |origin_us: i64| !is_unconfirmed && 2 * votes_for(origin_us) > all.len();
         if has_majority(own_us) {
             if all.len() > 1 {
                 self.agreed_us = Some(own_us);

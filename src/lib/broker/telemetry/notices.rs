@@ -48,7 +48,9 @@ pub(crate) enum Notice {
     ClockSkew { ahead_s: i64 },
     #[error("this node's clock agrees with the other nodes' again")]
     ClockAgrees,
-    #[error("no majority of the nodes' clocks agrees to within a minute: nothing expires on this node until they are corrected")]
+    #[error(
+        "no majority of the nodes' clocks agrees to within a minute: nothing expires on this node until they are corrected, or more nodes run"
+    )]
     ClocksDisagree,
     #[error(
         "node {replica} holds back the removal of expired tombstones and transaction markers in {count} partition(s), such as {example}, \

@@ -153,6 +153,8 @@ impl Lifecycle {
         let all_known = reach.wait_for(|reach| others.iter().all(|id| reach.connected.contains(id) || reach.dead.contains(id)));
         // A broker that responds later votes then.
         let _ = tokio::time::timeout(CLOCKS_TIMEOUT, all_known).await;
+        self.peers.clocks.retain(&[others, self.peers.ids()].concat());
+        self.peers.clocks.update();
     }
 
     /// Returns whether the metadata has a later registration of this broker.
