@@ -2,12 +2,16 @@
 //!
 //! A record of the target is newer if it follows the original in its partition. Without the original's offset there, the order is unknown
 //! and every record with the key counts as newer: a dead letter's timestamp may be that of the failure. An equal value replaces nothing.
+//! Another dead letter of the same run is newer if its original is, unless it is certain to be sent later.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 
+use super::headers::ErrorHeaders;
+use super::headers::number;
 use super::read_records;
 use crate::client::Isolation;
+use crate::client::NewRecord;
 use crate::toolkit::range_reader::Ranges;
 use crate::toolkit::{Endpoint, Reporter, ToolError};
 use crate::types::{Offset, TopicPartition};
@@ -52,6 +56,15 @@ struct Letter {
     value_hash: Option<u64>,
     /// The original's offset in this partition.
     original: Option<Offset>,
+    source: Option<Source>,
+}
+
+/// Where a dead letter's original is, in any topic.
+#[derive(Clone, Copy, Debug)]
+struct Source {
+    /// The hash of the topic and the partition.
+    partition_hash: u64,
+    offset: Offset,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -62,10 +75,12 @@ struct Version {
 
 impl NewerState {
     /// Registers a dead letter whose key may have state in `tp`. `original` is the offset of its original there.
-    pub fn add(&mut self, id: LetterId, tp: TopicPartition, original: Option<Offset>, key: &[u8], value: Option<&[u8]>) {
-        let value_hash = value.map(|value| self.hasher.hash_one(value));
-        let key = self.partitions.entry(tp).or_default().keys.entry(key.to_vec()).or_default();
-        key.letters.push(Letter { id, value_hash, original });
+    pub fn add(&mut self, id: LetterId, tp: TopicPartition, original: Option<Offset>, errors: &ErrorHeaders<'_>, record: &NewRecord<'_>) {
+        let value_hash = record.value.map(|value| self.hasher.hash_one(value));
+        let partition_hash = self.hasher.hash_one((errors.topic, errors.partition));
+        let source = errors.offset.and_then(number).and_then(Offset::new).map(|offset| Source { partition_hash, offset });
+        let key = self.partitions.entry(tp).or_default().keys.entry(record.key.unwrap_or_default().to_vec()).or_default();
+        key.letters.push(Letter { id, value_hash, original, source });
     }
 
     /// Returns the partitions that [`NewerState::scan`] reads.
@@ -101,6 +116,7 @@ impl NewerState {
         for partition in self.partitions.values() {
             for key in partition.keys.values() {
                 outdated.extend(key.letters.iter().filter(|letter| key.is_newer_than(letter, partition.log_start)).map(|letter| letter.id));
+                outdated.extend(key.overtaken_letters());
             }
         }
         outdated.sort_unstable();
@@ -135,6 +151,25 @@ impl Partition {
 }
 
 impl Key {
+    /// Returns the dead letters that could be sent after one with a newer original and another value.
+    fn overtaken_letters(&self) -> Vec<LetterId> {
+        let mut newest: BTreeMap<u64, (Offset, &Letter)> = BTreeMap::new();
+        for letter in &self.letters {
+            let Some(source) = letter.source else { continue };
+            let entry = newest.entry(source.partition_hash).or_insert((source.offset, letter));
+            if source.offset > entry.0 {
+                *entry = (source.offset, letter);
+            }
+        }
+        let is_overtaken = |letter: &&Letter| {
+            let Some(source) = letter.source else { return false };
+            let (offset, newer) = newest[&source.partition_hash];
+            let is_sent_first = letter.id.partition == newer.id.partition && letter.id.offset < newer.id.offset;
+            offset > source.offset && newer.value_hash != letter.value_hash && !is_sent_first
+        };
+        self.letters.iter().filter(is_overtaken).map(|letter| letter.id).collect()
+    }
+
     fn is_newer_than(&self, letter: &Letter, log_start: Offset) -> bool {
         let mut versions = self.committed.iter().chain(&self.unstable);
         let Some(original) = letter.original else { return versions.any(|version| version.value_hash != letter.value_hash) };

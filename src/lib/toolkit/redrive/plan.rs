@@ -133,8 +133,7 @@ impl Planner<'_> {
         let count = self.tally.count(index, errors.error());
         if target.is_compacted {
             let id = LetterId { partition: index_of(tp), offset: letter.offset, count };
-            let original = errors.offset.and_then(number).and_then(Offset::new);
-            watch_key(&mut self.plan.newer_state, id, &target.info, &record, original, of_key);
+            watch_key(&mut self.plan.newer_state, id, &target.info, &record, errors, of_key);
         }
         Ok(())
     }
@@ -262,16 +261,17 @@ fn watch_key(
     id: LetterId,
     target: &TopicInfo,
     record: &NewRecord<'_>,
-    original: Option<Offset>,
+    errors: &ErrorHeaders<'_>,
     of_key: Option<PartitionIndex>,
 ) {
+    let original = errors.offset.and_then(number).and_then(Offset::new);
     let mut partitions: BTreeSet<PartitionIndex> = record.partition.into_iter().chain(of_key).collect();
     if partitions.is_empty() {
         partitions.extend(target.partitions.iter().map(|partition| partition.index));
     }
     for partition in partitions {
         let original = original.filter(|_| record.partition == Some(partition));
-        state.add(id, TopicPartition { topic: target.name.clone(), partition }, original, record.key.unwrap_or_default(), record.value);
+        state.add(id, TopicPartition { topic: target.name.clone(), partition }, original, errors, record);
     }
 }
 
