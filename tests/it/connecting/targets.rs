@@ -64,3 +64,12 @@ fn up_prints_every_address_that_it_binds() {
     let stderr = sandbox.cluster(&format!("up more -d -n 1 --port auto {listeners}")).assert_success().stderr;
     assert!(stderr.contains("127.0.0.1:0 (MORE)") && stderr.contains("client commands go to cluster 'dev'"), "{stderr}");
 }
+
+#[test]
+fn schema_commands_name_the_local_cluster() {
+    let sandbox = Sandbox::new();
+    sandbox.cluster("up -d -n 1 --port auto --with registry").assert_success();
+    for words in ["schema list", "topic list"] {
+        assert_eq!(sandbox.run(words).assert_success().stderr.matches("local cluster 'dev'").count(), 1, "{words}");
+    }
+}

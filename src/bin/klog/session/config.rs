@@ -422,6 +422,11 @@ pub fn default_brokers() -> Option<String> {
     }
 }
 
+/// Names the local cluster that a subcommand uses because nothing else was selected.
+pub(super) fn name_local_cluster(name: &str, out: Output) {
+    out.info_once(format!("local cluster '{name}'"));
+}
+
 /// Falls back to the running local cluster, or else to Kafka's default address.
 fn local(out: Output) -> Result<Brokers, Failure> {
     let to_failure = |error: ClusterError| match error {
@@ -432,7 +437,7 @@ fn local(out: Output) -> Result<Brokers, Failure> {
     };
     match cluster::running().map_err(to_failure)? {
         Some(running) => {
-            out.info(format!("local cluster '{}'", running.name));
+            name_local_cluster(&running.name, out);
             Ok(Brokers::new(running.brokers, BrokerSource::LocalCluster(running.name)))
         }
         // A broker at the default address would not be the cluster that the variable names.

@@ -8,7 +8,7 @@ use klog::registry::{ISSUER_PROPERTY, RegistryClient, RegistryConfig, RegistryPr
 
 use super::SessionConfig;
 use super::client_file::{self, ClientFile};
-use super::config::{SecretStore, announce_current_profile};
+use super::config::{BrokerSource, SecretStore, announce_current_profile};
 use super::profiles::Profiles;
 use crate::args::to_kafka_property;
 use crate::context::Context;
@@ -101,8 +101,12 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
         Some((url, Source { name, .. })) => (RegistryConfig::new(url).with_context(|| name.clone())?, name.as_str()),
         None => {
             let session = super::config(&quiet)?;
-            let (home, SessionConfig { client, options, .. }) = (session.local_cluster(), session);
+            let home = session.local_cluster();
+            let SessionConfig { client, options, brokers, .. } = session;
             let Some(url) = home.and_then(|home| home.service_url(Service::Registry)) else { return Ok(None) };
+            if let BrokerSource::LocalCluster(name) = &brokers.source {
+                super::config::name_local_cluster(name, ctx.out);
+            }
             let mut config = RegistryConfig::new(&url)?;
             if client.security.login {
                 config.inherit_sasl(client.security, options);
