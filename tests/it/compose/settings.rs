@@ -165,3 +165,28 @@ fn expose_serves_the_listener_for_containers_on_its_port() {
     project.klog("cluster up -d myshop --without expose").assert_success();
     assert!(std::net::TcpStream::connect(&exposed).is_err() && !project.is_listening(1));
 }
+
+#[test]
+fn settings_that_klog_cannot_apply_are_named() {
+    for (image, name, value) in [
+        ("cp-schema-registry", "SCHEMA_REGISTRY_LEADER_ELIGIBILITY", "false"),
+        ("cp-schema-registry", "SCHEMA_REGISTRY_KAFKASTORE_TOPIC", "other"),
+        ("kafka-ui", "KAFKA_CLUSTERS_0_MASKING_0_TYPE", "REMOVE"),
+    ] {
+        let output = with_service(image, &format!("environment: [{name}={value}]"), "").klog(DRY_RUN).assert_success();
+        assert!(output.stderr.contains(&format!("{name} is not applied")), "{}", output.stderr);
+    }
+}
+
+#[test]
+fn a_broker_command_that_edits_its_properties_causes_a_warning() {
+    for (command, is_edit) in [
+        ("echo log.retention.ms=-1 >> /etc/kafka/kafka.properties.template && /etc/kafka/docker/run", true),
+        ("sed -i s/a/b/ /server.properties; /etc/kafka/docker/run", true),
+        ("echo kafka-storage format -c /kafka.properties >> /ensure && kafka-server-start.sh /kafka.properties", false),
+    ] {
+        let text = format!("services:\n  kafka:\n    image: apache/kafka\n    ports: ['${{P0}}:9092']\n    command: [sh, -c, '{command}']");
+        let output = Project::new(&text).klog(DRY_RUN).assert_success();
+        assert_eq!(output.stderr.contains("edits a properties file"), is_edit, "{command}: {}", output.stderr);
+    }
+}

@@ -10,7 +10,7 @@ use super::Translation;
 use super::broker::Broker;
 use super::listeners::{Audience, Listener, used_by_host};
 use super::role::is_redpanda;
-use super::service::HostPort;
+use super::service::{HostPort, Service};
 use crate::error::Failure;
 
 pub const SEVERAL_CLUSTERS: &str = "klog starts one cluster; give the brokers of the others a profile, so that they are skipped";
@@ -71,6 +71,7 @@ impl Translation<'_> {
                     self.warn_unserved(broker, listener, can_expose);
                 }
             }
+            self.warn_about_edited_properties(&broker.service);
             let has_command = !(broker.service.entrypoint.is_empty() && broker.service.command.is_empty());
             notes.extend((has_command && !is_redpanda(&broker.service)).then(|| "its command is read, not run".to_owned()));
             self.add_row(&broker.service, "started", Some((Target::Node(id), addresses.join(" "))), notes.join("; "));
@@ -88,6 +89,16 @@ impl Translation<'_> {
         Ok(Description { nodes: Some(nodes), settings, ..Description::default() })
     }
 
+    /// Warns if a broker's command or init script seems to edit a properties file. The configs that it would add are unknown.
+    fn warn_about_edited_properties(&mut self, service: &Service) {
+        let init_script = service.variable("CUSTOM_INIT_SCRIPT").unwrap_or_default();
+        let text = [&service.entrypoint.join(" "), &service.command.join(" "), init_script].join("\n");
+        if text.split(['\n', ';', '&']).any(edits_properties) {
+            let reason = "its command edits a properties file, and klog does not apply those configs; pass them with --set";
+            self.setup.warnings.insert(service.error_at(&service.location, reason).message);
+        }
+    }
+
     fn warn_unserved(&mut self, broker: &Broker, listener: &Listener, can_expose: bool) {
         let Listener { name, advertised_host: host, port: Some(port), .. } = listener else { return };
         let fix = match can_expose {
@@ -97,6 +108,15 @@ impl Translation<'_> {
         let reason = format!("listener {name} is not served, because it advertises {host} and klog binds only loopback; {fix}");
         self.setup.warnings.insert(broker.service.error_at(&port.location, &reason).message);
     }
+}
+
+/// Returns whether a shell command redirects to a properties file or its template, or passes one to `sed` or `tee`.
+fn edits_properties(command: &str) -> bool {
+    let is_properties = |word: &str| word.contains(".properties");
+    let target = command.rsplit_once('>').and_then(|(_, rest)| rest.split_whitespace().next());
+    let uses_editor = command.split_whitespace().any(|word| matches!(word, "sed" | "tee"));
+    let last_word = command.split_whitespace().last();
+    target.is_some_and(is_properties) || (uses_editor && last_word.is_some_and(is_properties))
 }
 
 fn is_secured(brokers: &[Broker], served: &[&Listener]) -> bool {

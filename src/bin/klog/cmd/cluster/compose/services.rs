@@ -55,12 +55,17 @@ const UI_TLS: [&str; 6] = [
 ];
 const UI_LISTENERS: [&str; 2] = ["control.center.rest.listeners", "confluent.controlcenter.rest.listeners"];
 const KAFKA_UI_READ_ONLY: [&str; 1] = ["kafka.clusters.readOnly"];
+const KAFKA_UI_MASKING: [&str; 1] = ["kafka.clusters.masking.type"];
 const AKHQ_DEFAULT_GROUP: [&str; 1] = ["akhq.security.default-group"];
 /// The console cannot forbid only one of these.
 const KAFDROP_WRITES: [&str; 2] = ["topic.deleteEnabled", "topic.createEnabled"];
 
 /// The registries' variables have a prefix that their files omit.
 const REGISTRY_LISTENERS: [&str; 2] = ["schema.registry.listeners", "listeners"];
+const REGISTRY_TOPIC: [&str; 2] = ["schema.registry.kafkastore.topic", "kafkastore.topic"];
+/// A registry that can never be the leader accepts no writes of its own.
+const REGISTRY_MAY_LEAD: [&str; 4] =
+    ["schema.registry.leader.eligibility", "leader.eligibility", "schema.registry.master.eligibility", "master.eligibility"];
 const REGISTRY_PROTOCOL_MAP: [&str; 2] = ["schema.registry.listener.protocol.map", "listener.protocol.map"];
 const REGISTRY_SECURITY: &[&str] = &[
     // Confluent
@@ -133,6 +138,12 @@ impl Translation<'_> {
         if let Some(level) = config.all(REGISTRY_COMPATIBILITY).find(|level| !level.value.eq_ignore_ascii_case("backward")) {
             self.warn_at(service, &level.location, &format!("{} is not applied; set it with 'klog schema compatibility'", level.name));
         }
+        if let Some(topic) = config.all(&REGISTRY_TOPIC).find(|topic| topic.value != "_schemas") {
+            self.warn_at(service, &topic.location, &format!("{} is not applied; the registry uses the topic _schemas", topic.name));
+        }
+        if let Some(setting) = config.all(&REGISTRY_MAY_LEAD).find(|setting| is_off(&setting.value)) {
+            self.warn_at(service, &setting.location, &format!("{} is not applied; the registry accepts writes", setting.name));
+        }
         let configured = config.all(&REGISTRY_LISTENERS).next().map_or("8081", |setting| &setting.value);
         let port = host_port(service, configured);
         self.add_service(service, cluster::Service::Registry, port.as_ref(), "by klog's schema registry")
@@ -152,6 +163,9 @@ impl Translation<'_> {
         self.require(service)?;
         for problem in &config.unreadable {
             self.warn_at(service, &service.location, &format!("the console requires a token, because klog cannot read {problem}"));
+        }
+        if let Some(masking) = config.enabled(&KAFKA_UI_MASKING) {
+            self.warn_at(service, &masking.location, &format!("{} is not applied; the console shows whole records", masking.name));
         }
         saved.console_needs_token = config.enabled(UI_LOGIN).is_some() || !config.unreadable.is_empty();
         saved.console_is_read_only = is_read_only(&config);
