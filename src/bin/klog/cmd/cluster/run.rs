@@ -29,7 +29,7 @@ struct RunArgs {
     /// NAME:6 sets the number of partitions, and NAME:6:3 also the replication factor.
     #[arg(long, value_name = "NAME", value_parser = parse_topic)]
     topic: Vec<Topic>,
-    /// Run no command: print JSON and wait for stdin to close
+    /// Run no command: print JSON and wait for stdin to end
     ///
     /// For test fixtures. Prints the addresses, client properties and environment variables on one line. The cluster is removed when stdin
     /// has input or is closed, or when the parent process exits.
