@@ -1,6 +1,6 @@
-//! The task that asks other nodes for their voters, and passes the reports to the Raft driver.
+//! The task that requests the other nodes' quorum reports, and passes them to the Raft driver.
 //!
-//! A node is asked once when it is reached, and again as long as its report contradicts this node's voters.
+//! It requests a report when a node connects, and again as long as that report contradicts this node's voters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause before a report is renewed, or a failed request is repeated.
 const RENEW_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The process that is asked.
+/// The process whose report is requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Target {
     address: String,
@@ -29,7 +29,7 @@ struct Target {
     incarnation: Option<Uuid>,
 }
 
-/// Whether a node must be asked again.
+/// Whether the request must be repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     Settled,
@@ -43,7 +43,7 @@ pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
     let mut foreign_caller = peers.foreign_caller();
     // A node without a cluster id has no metadata that could be outdated.
     let cluster = peers.cluster_known().await;
-    let mut asked: BTreeMap<BrokerId, (Target, Outcome)> = BTreeMap::new();
+    let mut requested: BTreeMap<BrokerId, (Target, Outcome)> = BTreeMap::new();
     loop {
         let mut targets = BTreeMap::new();
         // A node of another cluster cannot be connected to. It matters only to a node that may have founded its cluster by mistake.
@@ -60,15 +60,15 @@ pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
             }
         }
 
-        for id in asked.keys().filter(|id| !targets.contains_key(id)) {
+        for id in requested.keys().filter(|id| !targets.contains_key(id)) {
             forget(&quorum, *id).await;
         }
-        asked.retain(|id, (target, outcome)| targets.get(id) == Some(target) && *outcome == Outcome::Settled);
-        targets.retain(|id, _| !asked.contains_key(id));
-        let outcomes = join_all(targets.iter().map(|(id, target)| ask(&quorum, &peers, cluster, *id, &target.address))).await;
+        requested.retain(|id, (target, outcome)| targets.get(id) == Some(target) && *outcome == Outcome::Settled);
+        targets.retain(|id, _| !requested.contains_key(id));
+        let outcomes = join_all(targets.iter().map(|(id, target)| request_report(&quorum, &peers, cluster, *id, &target.address))).await;
         let must_repeat = outcomes.contains(&Outcome::Repeat);
         for ((id, target), outcome) in targets.into_iter().zip(outcomes) {
-            asked.insert(id, (target, outcome));
+            requested.insert(id, (target, outcome));
         }
 
         tokio::select! {
@@ -81,7 +81,7 @@ pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
 }
 
 /// Requests a node's report, and passes it to the driver.
-async fn ask(quorum: &QuorumHandle, peers: &Peers, cluster: Uuid, peer: BrokerId, address: &str) -> Outcome {
+async fn request_report(quorum: &QuorumHandle, peers: &Peers, cluster: Uuid, peer: BrokerId, address: &str) -> Outcome {
     let request = peers.call_any_cluster(peer, address, &QuorumReportRequest {});
     let (peer_cluster, response) = match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
         Ok(Ok(received)) => received,
