@@ -91,7 +91,8 @@ fn appends() {
     let config = config();
     for bytes_len in [200, 1 << 10, 16 << 10, 256 << 10] {
         let batch = batch(bytes_len);
-        let (name, bytes_len) = (format!("append {bytes_len} bytes"), Some(batch.bytes.len() as u64));
+        let name = format!("append {bytes_len} bytes");
+        let bytes_len = Some(batch.bytes.len() as u64);
         // The latency that a client sees. It excludes the page faults for the segment's next memory-mapped window, which a broker takes on
         // another thread.
         measure(&format!("{name}, klog"), bytes_len, &mut |iters| time_appends(&config, &batch, iters, false));
@@ -159,7 +160,8 @@ fn write_crashed_log(folder: &Path, config: &Arc<LogConfig>, bytes_len: u64) -> 
 }
 
 fn recovery_and_lookups() {
-    let (config, folder) = (config(), folder());
+    let config = config();
+    let folder = folder();
     let bytes_len = 1_000_000_000;
     let path = write_crashed_log(folder.path(), &config, bytes_len);
     let open = |shutdown| open_at(path.clone(), &config, shutdown);
@@ -193,7 +195,8 @@ fn resident_bytes() -> usize {
 
 /// Measures creating many logs, appending to each once, closing them and reopening them.
 fn many_partitions() {
-    let (config, folder) = (config(), folder());
+    let config = config();
+    let folder = folder();
     let batch = batch(200);
     let path = |i: usize| folder.path().join(format!("bench-{i}"));
     let before = resident_bytes();

@@ -339,7 +339,9 @@ fn group_describe_needs_no_access_to_unassigned_subscribed_topics() {
 fn acls_from_other_clients_can_be_listed_and_removed() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::open(&dir.path().join("data"), &["--set", AUTHORIZER, "--set", "super.users=User:ANONYMOUS"]);
-    let (resource_name, principal, host) = ("secret*".into(), "Group:ops".into(), "*".into());
+    let resource_name = "secret*".into();
+    let principal = "Group:ops".into();
+    let host = "*".into();
     let deny = RequestCreation { resource_type: 2, resource_name, principal, host, operation: 3, permission_type: 2, ..<_>::default() };
     RawConnection::connect(node.address()).unwrap().call(3, &CreateAclsRequest { creations: vec![deny] });
     let shown = b"Group:ops\tdeny\tread\ttopic\tsecret\\*\t*\n";

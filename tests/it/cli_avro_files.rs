@@ -12,7 +12,8 @@ const RECORDS: &str = "{\"id\":1,\"note\":\"a\\nb\"}\n{\"id\":2,\"note\":null}\n
 const SYNC_MARKER: &[u8] = b"0123456789abcde\n";
 
 fn long(value: usize) -> Vec<u8> {
-    let (mut zigzag, mut bytes) = (value * 2, Vec::new());
+    let mut zigzag = value * 2;
+    let mut bytes = Vec::new();
     while zigzag >= 0x80 {
         bytes.push(zigzag as u8 | 0x80);
         zigzag >>= 7;
@@ -75,10 +76,12 @@ fn each_record_of_a_container_becomes_json() {
 
 #[test]
 fn records_of_a_container_take_keys_and_a_schema() {
-    let (node, dir) = (Node::start(), tempfile::tempdir().unwrap());
+    let node = Node::start();
+    let dir = tempfile::tempdir().unwrap();
     let schema = dir.path().join("r.avsc");
     std::fs::write(&schema, SCHEMA).unwrap();
-    let (file, bare) = (container(SCHEMA, "deflate", &BLOCKS), format!("bare:{}", schema.display()));
+    let file = container(SCHEMA, "deflate", &BLOCKS);
+    let bare = format!("bare:{}", schema.display());
     ok(&node, &["produce", "t", "--input", "json", "--key-field", "id", "--value-schema", &bare], &zstd::encode_all(&file[..], 1).unwrap());
     check(&node, &["consume", "t", "-e", "-f", "%k=%v{hex} "], "1=020206610a62 2=0400 5=0a020263 ");
     for flags in [&["-K:"][..], &["-J"], &["--input", "csv"]] {
@@ -89,7 +92,8 @@ fn records_of_a_container_take_keys_and_a_schema() {
 #[test]
 fn a_damaged_container_fails_after_its_intact_records() {
     let node = Node::start();
-    let (file, snappy) = (container(SCHEMA, "null", &BLOCKS), container(SCHEMA, "snappy", &BLOCKS));
+    let file = container(SCHEMA, "null", &BLOCKS);
+    let snappy = container(SCHEMA, "snappy", &BLOCKS);
     let flipped = |file: &[u8], from_end: usize| {
         let mut file = file.to_vec();
         *file.iter_mut().nth_back(from_end).unwrap() ^= 1;

@@ -61,7 +61,8 @@ impl ConsumeProcess {
     /// Waits for the process to exit. Returns the exit code, the rest of stdout, and stderr.
     pub fn wait(mut self) -> (Option<i32>, String, String) {
         let status = until("the consumer ended", TEST_TIMEOUT, || self.child.try_wait().unwrap());
-        let (mut rest, mut stderr) = (String::new(), String::new());
+        let mut rest = String::new();
+        let mut stderr = String::new();
         self.stdout.read_to_string(&mut rest).unwrap();
         self.child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
         // The hint about a second signal appears only if shutdown is slow.
@@ -250,7 +251,8 @@ fn end_is_reached_when_compaction_emptied_the_last_batch() {
     // Replace the last batch with an empty one that keeps its offsets, as the log cleaner does.
     let node = restart_with_modified_log(&data, |bytes| {
         let last = split_batches(bytes).last().unwrap().unwrap();
-        let (header, batch_len) = (*last.header(), last.bytes().len());
+        let header = *last.header();
+        let batch_len = last.bytes().len();
         bytes.truncate(bytes.len() - batch_len);
         bytes.extend(BatchBuilder::new(BatchOptions::default()).finish_like(&header));
     });
@@ -545,7 +547,8 @@ fn resumed_partition_does_not_wait_behind_a_fetch_of_idle_ones() {
 fn time_order_does_not_stall_after_each_sequentially_filled_partition() {
     let node = Node::start();
     ok(&node, &["topic", "create", "wide", "-p", "300"], b"");
-    let (mut raw, value) = (RawConnection::connect(node.address()).unwrap(), vec![0; 300_000]);
+    let mut raw = RawConnection::connect(node.address()).unwrap();
+    let value = vec![0; 300_000];
     for index in 0..300 {
         let mut batch = BatchBuilder::new(BatchOptions::default());
         batch.append(1_000 + i64::from(index), None, Some(&value), &[]).unwrap();

@@ -38,7 +38,8 @@ impl TcpProxy {
                 let (Ok(near), Some(to)) = (stream, &open.to) else { continue };
                 let Ok(far) = TcpStream::connect(to) else { continue };
                 for (from, into) in [(&near, &far), (&far, &near)] {
-                    let (mut from, mut into) = (from.try_clone().unwrap(), into.try_clone().unwrap());
+                    let mut from = from.try_clone().unwrap();
+                    let mut into = into.try_clone().unwrap();
                     thread::spawn(move || {
                         let _ = io::copy(&mut from, &mut into);
                         let _ = into.shutdown(Shutdown::Both);
@@ -184,7 +185,8 @@ fn standby_member_resumes_from_the_committed_offset_of_a_recreated_topic() {
     let mut leader = member("z");
     leader.expect("1\n");
     wait_for_commit(1);
-    let (mut first, mut second) = (member("a"), member("b"));
+    let mut first = member("a");
+    let mut second = member("b");
     wait_for_stderr(&mut first, "assigned t-0");
     wait_for_stderr(&mut second, "assigned");
     first.signal(Signal::SIGSTOP);

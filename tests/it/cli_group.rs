@@ -158,7 +158,8 @@ fn describe_watch_prints_updates() {
 
 #[test]
 fn mirror_copies_topics_records_and_committed_offsets() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "other", "-p", "2", "-c", "retention.ms=600000000000"], b"");
     read_three(&from);
     // Delete two source records so that source and target offsets differ.
@@ -198,7 +199,8 @@ fn mirror_copies_topics_records_and_committed_offsets() {
 /// The consumers have moved to the target while the mirror still runs. A rewind would redeliver their records.
 #[test]
 fn mirror_never_rewinds_a_group_in_the_target() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     read_three(&from);
     let mirror = || ok(&from, &["mirror", from.address(), to.address(), "--groups", "g"], b"");
     mirror();
@@ -215,7 +217,9 @@ fn mirror_never_rewinds_a_group_in_the_target() {
 /// Progress recorded for one target does not apply to another target, or to a recreated topic.
 #[test]
 fn mirror_restarts_from_the_beginning_for_an_empty_target() {
-    let (from, to, other) = (Node::start(), Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
+    let other = Node::start();
     ok(&from, &["produce", "t"], lines(1..=3).as_bytes());
     let mirror = |target: &Node| {
         let done = ok(&from, &["mirror", from.address(), target.address(), "--groups", ".*", "--json"], b"");
@@ -249,7 +253,8 @@ fn mirror_restarts_from_the_beginning_for_an_empty_target() {
 /// By default an empty group's offsets expire after a week, after which the mirror would copy everything again.
 #[test]
 fn mirror_progress_is_retained_for_years() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&from, &["mirror", from.address(), to.address()], b"");
     let commits = ok(&from, &["consume", "__consumer_offsets", "-e", "--grep", "k:klog-mirror", "-f", "%v\n"], b"");
@@ -263,7 +268,8 @@ fn mirror_progress_is_retained_for_years() {
 /// The warning appears once, although the mirror polls every few seconds.
 #[test]
 fn mirror_skips_a_group_with_active_members_in_the_target() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     read_three(&from);
     ok(&from, &["mirror", from.address(), to.address()], b"");
     let (_member, mut stdout) = start(&to, &["consume", "t", "-g", "g", "-X", "enable.auto.commit=false"]);
@@ -304,7 +310,8 @@ fn mirror_writes_no_duplicates_after_temporary_authorization_failure() {
 /// Each of the two batches exceeds the quota, so the second arrives minutes after the first.
 #[test]
 fn interrupted_mirror_and_copy_report_an_incomplete_run() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     for _ in 0..2 {
         ok(&from, &["produce", "t", "-z", "none"], &[b'x'; 300_000]);
     }
@@ -335,7 +342,8 @@ fn interrupted_mirror_and_copy_report_an_incomplete_run() {
 /// Only the target requires SASL, and its profile holds the credentials.
 #[test]
 fn mirror_accepts_a_profile_for_each_cluster() {
-    let (from, dir) = (Node::start(), tempfile::tempdir().unwrap());
+    let from = Node::start();
+    let dir = tempfile::tempdir().unwrap();
     let sasl = ["--set", "sasl.enabled.mechanisms=SCRAM-SHA-512", "--first-user", "admin"];
     let to = Node::open_with_env(&dir.path().join("data"), &sasl, ("KLOG_NEW_PASSWORD", "secret"));
     ok(&from, &["produce", "t"], b"a\n");
@@ -374,7 +382,8 @@ fn mirror_accepts_a_profile_for_each_cluster() {
 /// `b.1` and `b_1` collide in metric names, so the target rejects the second.
 #[test]
 fn mirror_continues_after_the_target_rejects_a_topic() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     for topic in ["a", "b.1", "c"] {
         ok(&from, &["produce", topic], b"x\n");
     }
@@ -387,7 +396,8 @@ fn mirror_continues_after_the_target_rejects_a_topic() {
 
 #[test]
 fn following_mirror_survives_topic_deletion() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["produce", "t"], b"a\n");
     ok(&from, &["produce", "u"], b"a\n");
     let mut mirror = Command::new(env!("CARGO_BIN_EXE_klog"));
@@ -418,7 +428,8 @@ fn following_mirror_survives_topic_deletion() {
 
 #[test]
 fn following_mirror_picks_up_new_partitions_and_stops_on_sigterm() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "t"], b"");
     ok(&from, &["produce", "t"], lines(1..=10).as_bytes());
     let mirror = Command::new(env!("CARGO_BIN_EXE_klog"))
@@ -536,7 +547,8 @@ fn connect_workers_are_not_shown_as_consumers_without_partitions() {
     klog(&node, &["group", "describe", "workers"], b"");
     let mut raw = RawConnection::connect(node.address()).unwrap();
     let joined = until("it has joined", TEST_TIMEOUT, || Some(raw.call(3, &join)).filter(|joined| joined.error_code == 0));
-    let (generation_id, member_id) = (joined.generation_id, joined.member_id);
+    let generation_id = joined.generation_id;
+    let member_id = joined.member_id;
     raw.call(2, &SyncGroupRequest { group_id: join.group_id, generation_id, member_id, ..SyncGroupRequest::default() });
     let shown = |subcommand| String::from_utf8(ok(&node, &["group", subcommand, "workers"], b"")).unwrap();
     assert!(shown("list").contains("\tconnect/sessioned\t"), "{}", shown("list"));

@@ -238,7 +238,8 @@ fn valid_legacy_messages_are_not_treated_as_corruption() {
 #[test]
 fn symlinked_partition_is_not_repaired_while_its_node_runs() {
     let dir = tempfile::tempdir().unwrap();
-    let (data, moved) = (dir.path().join("data"), dir.path().join("t-0"));
+    let data = dir.path().join("data");
+    let moved = dir.path().join("t-0");
     let mut node = Node::open(&data, &[]);
     ok(&node, &["topic", "create", "t", "-p", "2"], b"");
     node.stop();

@@ -70,7 +70,8 @@ fn retried_deletion_spares_a_recreated_topic() {
 /// A controller that loses leadership may already have committed the change.
 #[test]
 fn controller_failover_during_a_change_is_not_an_error() {
-    let (proxy, error_code) = (ProxiedNode::start(), ErrorCode::NotController.code());
+    let proxy = ProxiedNode::start();
+    let error_code = ErrorCode::NotController.code();
     ok(&proxy.node, &["topic", "create", "t"], b"");
     let responses = vec![ResponseResource { error_code, ..Default::default() }];
     proxy.mock_next::<IncrementalAlterConfigsRequest>(1, IncrementalAlterConfigsResponse { responses, ..Default::default() });
@@ -110,7 +111,8 @@ fn unavailable_lag_is_reported_as_unknown() {
     rejected.error_code = ErrorCode::TopicAuthorizationFailed.code();
     proxy.mock::<MetadataRequest>(described);
     let listed = klog(&proxy.node, &["group", "list", "g", "--json"], b"");
-    let (shown, message) = (String::from_utf8_lossy(&listed.stdout), String::from_utf8_lossy(&listed.stderr));
+    let shown = String::from_utf8_lossy(&listed.stdout);
+    let message = String::from_utf8_lossy(&listed.stderr);
     assert!(shown.contains(r#""lag":null"#) && message.contains("TOPIC_AUTHORIZATION_FAILED"), "{shown} {message}");
 }
 
@@ -162,7 +164,8 @@ fn records_deleted_before_they_are_read_are_reported() {
 
 #[test]
 fn records_deleted_between_runs_are_reported() {
-    let (proxy, other) = (ProxiedNode::start(), Node::start());
+    let proxy = ProxiedNode::start();
+    let other = Node::start();
     let both = ["topic copy t c --txn id".to_owned(), format!("mirror {} {}", proxy.address, other.address())];
     ok(&proxy.node, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&proxy.node, &["topic", "trim", "t", "-o", "1", "-y"], b"");
@@ -235,7 +238,8 @@ fn truncation_is_reported_and_fails_a_transactional_copy() {
         for _ in 0..fetch_count {
             proxy.modify_next(|requested: &mut FetchRequest| {
                 let partition = &mut requested.topics[0].partitions[0];
-                (partition.fetch_offset, partition.last_fetched_epoch) = (99, -1);
+                partition.fetch_offset = 99;
+                partition.last_fetched_epoch = -1;
             });
         }
         let ended = run_proxied(&proxy, words, b"");
@@ -251,7 +255,8 @@ fn truncation_is_reported_and_fails_a_transactional_copy() {
 /// Simulates a truncation after the end offset was captured.
 #[test]
 fn consumer_does_not_wait_for_a_truncated_end_offset() {
-    let (proxy, other) = (ProxiedNode::start(), Node::start());
+    let proxy = ProxiedNode::start();
+    let other = Node::start();
     ok(&proxy.node, &["produce", "t"], lines(1..=3).as_bytes());
     let is_truncated = Arc::new(AtomicBool::new(false));
     let was_truncated = Arc::clone(&is_truncated);
@@ -297,7 +302,8 @@ fn failed_group_describe_is_not_reported_as_dead() {
 /// As after an unclean leader election: different records have the last-read offsets, and the log is longer than before.
 #[test]
 fn source_truncated_between_runs_is_reread_from_the_divergence() {
-    let (data, other) = (tempfile::tempdir().unwrap(), Node::start());
+    let data = tempfile::tempdir().unwrap();
+    let other = Node::start();
     let segment = data.path().join("t-0/00000000000000000000.log");
     let run = |node: &Node, words: &str| {
         let output = klog(node, &words.split(' ').collect::<Vec<_>>(), b"");
@@ -531,7 +537,8 @@ fn timed_out_group_broker_or_txn_change_is_reported_as_possibly_applied() {
 
 #[test]
 fn concurrently_created_mirror_target_gets_partitions_and_configs() {
-    let (from, to) = (Node::start(), ProxiedNode::start());
+    let from = Node::start();
+    let to = ProxiedNode::start();
     ok(&from, &["topic", "create", "t", "-p", "2", "-c", "segment.ms=7000"], b"");
     ok(&from, &["produce", "t", "-p", "1"], b"a\n");
     let address = to.node.address().to_owned();

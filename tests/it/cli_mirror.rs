@@ -77,7 +77,8 @@ fn wait_for_records(node: &Node, topic: &str, expected: &str) {
 fn topic_deleted_during_setup_does_not_block_other_topics() {
     // Delete it before the mirror reads its configs, its partitions or its end offsets.
     for api in [ApiKey::DescribeConfigs, ApiKey::OffsetCommit, ApiKey::ListOffsets] {
-        let (from, to) = (ProxiedNode::start(), Node::start());
+        let from = ProxiedNode::start();
+        let to = Node::start();
         for topic in ["a", "b"] {
             ok(&from.node, &["produce", topic], b"x\n");
         }
@@ -91,7 +92,8 @@ fn topic_deleted_during_setup_does_not_block_other_topics() {
 
 #[test]
 fn following_mirror_survives_deletion_of_a_topic_being_added() {
-    let (from, to) = (ProxiedNode::start(), Node::start());
+    let from = ProxiedNode::start();
+    let to = Node::start();
     ok(&from.node, &["produce", "b"], b"1\n");
     let mut mirror = MirrorProcess::start(&from.address, &to);
     let mirrored = |expected: &str| wait_for_records(&to, "b", expected);
@@ -106,7 +108,8 @@ fn following_mirror_survives_deletion_of_a_topic_being_added() {
 /// A producer may use a raised limit before the mirror has copied the config.
 #[test]
 fn following_mirror_survives_records_that_precede_their_config_change() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "t", "-c", "max.message.bytes=2000", "-c", "cleanup.policy=compact"], b"");
     ok(&from, &["produce", "t", "-k", "key"], b"1\n");
     let mut mirror = MirrorProcess::start(from.address(), &to);
@@ -133,7 +136,9 @@ fn following_mirror_survives_records_that_precede_their_config_change() {
 /// Simulates a script that raises the limits of several topics in turn.
 #[test]
 fn repeated_rejections_keep_the_mirror_and_its_offset_map_alive() {
-    let (from, to, topics) = (Node::start(), Node::start(), ["a", "b", "c", "d"]);
+    let from = Node::start();
+    let to = Node::start();
+    let topics = ["a", "b", "c", "d"];
     ok(&from, &[&["topic", "create", "-c", "max.message.bytes=2000"][..], &topics].concat(), b"");
     // Each transaction marker shifts the offset mapping, giving more entries than a commit can store.
     ok(&from, &["produce", "t", "--txn", "p", "--txn-every", "1"], lines(1..=600).as_bytes());
@@ -155,7 +160,8 @@ fn repeated_rejections_keep_the_mirror_and_its_offset_map_alive() {
 fn rejected_record_causes_no_gap_or_duplicates() {
     let large = format!("k:{}\n", "x".repeat(3000));
     for (setting, rejected) in [("max.message.bytes=2000", large.as_str()), ("cleanup.policy=compact", "keyless\n")] {
-        let (from, to) = (Node::start(), Node::start());
+        let from = Node::start();
+        let to = Node::start();
         ok(&to, &["topic", "create", "t", "-c", setting], b"");
         let keyed = |numbers| lines(numbers).replace('\n', ":v\n");
         for input in [&keyed(1..=300), rejected, &keyed(301..=600)] {
@@ -176,7 +182,8 @@ fn rejected_record_causes_no_gap_or_duplicates() {
 /// The group's members would start at an arbitrary offset in the target.
 #[test]
 fn untranslatable_group_offset_is_a_failure() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     // Each transaction marker shifts the offset mapping, giving more entries than the mirror can store.
     ok(&from, &["produce", "t", "--txn", "p", "--txn-every", "1"], lines(1..=600).as_bytes());
     check(&from, &["consume", "t", "-g", "g", "-c", "1"], "1\n");
@@ -190,7 +197,8 @@ fn untranslatable_group_offset_is_a_failure() {
 
 #[test]
 fn unknown_group_name_is_reported() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["produce", "t"], b"1\n");
     check(&from, &["consume", "t", "-g", "billing", "-c", "1"], "1\n");
     let output = klog(&to, &["mirror", from.address(), to.address(), "--groups", "billing", "--groups", "biling"], b"");
@@ -202,7 +210,8 @@ fn unknown_group_name_is_reported() {
 fn saved_progress_does_not_apply_to_a_recreated_source() {
     // In the first case the run fails. In the second it has read all of the old topic.
     for api in [ApiKey::Fetch, ApiKey::OffsetCommit] {
-        let (from, to) = (ProxiedNode::start(), Node::start());
+        let from = ProxiedNode::start();
+        let to = Node::start();
         let mirror = ["mirror", &from.address, to.address()];
         ok(&from.node, &["produce", "t"], b"1\n2\n");
         ok(&to, &mirror, b"");
@@ -222,7 +231,8 @@ fn saved_progress_does_not_apply_to_a_recreated_source() {
 /// Otherwise the target would compact a topic that the source does not.
 #[test]
 fn configs_of_a_deleted_topic_do_not_carry_over_to_the_recreated_one() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "t", "-c", "cleanup.policy=compact"], b"");
     ok(&from, &["produce", "t", "-k", "key"], b"1\n");
     let mut mirror = MirrorProcess::start(from.address(), &to);
@@ -242,7 +252,8 @@ fn configs_of_a_deleted_topic_do_not_carry_over_to_the_recreated_one() {
 
 #[test]
 fn source_recreated_between_polls_is_reported_and_its_configs_are_copied() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     // The old configs would reject the next record, which has no key.
     ok(&from, &["topic", "create", "t", "-c", "cleanup.policy=compact"], b"");
     ok(&from, &["produce", "t", "-k", "key"], b"1\n");
@@ -264,7 +275,8 @@ fn source_recreated_between_polls_is_reported_and_its_configs_are_copied() {
 /// The mirror drops the topic because of the missing partition, then adds it again from the start.
 #[test]
 fn source_recreated_with_fewer_partitions_is_mirrored_once() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "t", "-p", "2"], b"");
     ok(&from, &["produce", "t", "-p", "0"], b"1\n");
     let mut mirror = MirrorProcess::start(from.address(), &to);
@@ -281,7 +293,8 @@ fn source_recreated_with_fewer_partitions_is_mirrored_once() {
 /// The consumer drops the missing partition while the mirror is blocked on the target.
 #[test]
 fn mirror_survives_a_shrunken_source_while_the_target_is_stalled() {
-    let (from, to) = (ProxiedNode::start(), Node::start());
+    let from = ProxiedNode::start();
+    let to = Node::start();
     ok(&from.node, &["topic", "create", "t", "-p", "2"], b"");
     ok(&from.node, &["produce", "t", "-p", "0"], b"1\n");
     let arguments = ["mirror", &from.address, to.address(), "--follow", "-X", "metadata.max.age.ms=100"];
@@ -312,7 +325,8 @@ fn mirror_survives_a_shrunken_source_while_the_target_is_stalled() {
 
 #[test]
 fn recreated_target_is_mirrored_from_the_beginning() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     let recreate = || {
         ok(&to, &["topic", "delete", "t", "-y"], b"");
         ok(&to, &["topic", "create", "t"], b"");
@@ -336,7 +350,8 @@ fn recreated_target_is_mirrored_from_the_beginning() {
 
 #[test]
 fn deleted_target_is_mirrored_again_whether_busy_or_idle() {
-    let (from, to) = (Node::start(), ProxiedNode::start());
+    let from = Node::start();
+    let to = ProxiedNode::start();
     for topic in ["busy", "idle"] {
         ok(&from, &["produce", topic], b"1\n");
     }
@@ -352,7 +367,8 @@ fn deleted_target_is_mirrored_again_whether_busy_or_idle() {
 
 #[test]
 fn target_that_lost_records_is_mirrored_again() {
-    let (from, to) = (Node::start(), Sandbox::new());
+    let from = Node::start();
+    let to = Sandbox::new();
     to.cluster("up -d -n 3 --port auto").assert_success();
     to.run("topic create t --assign 2:3 -c unclean.leader.election.enable=true").assert_success();
     ok(&from, &["produce", "t"], b"1\n");
@@ -384,7 +400,8 @@ fn target_that_lost_records_is_mirrored_again() {
 #[test]
 fn authorization_failure_in_the_target_does_not_block_the_rest() {
     let settings = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
-    let (from, to) = (Node::start(), Node::start_with(&settings));
+    let from = Node::start();
+    let to = Node::start_with(&settings);
     let fails = |words: &[&str], code, message: &str| {
         let output = klog(&to, words, b"");
         assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
@@ -407,7 +424,8 @@ fn authorization_failure_in_the_target_does_not_block_the_rest() {
 
 #[test]
 fn group_sync_fails_if_the_target_end_offset_is_unavailable() {
-    let (from, to) = (Node::start(), ProxiedNode::start());
+    let from = Node::start();
+    let to = ProxiedNode::start();
     ok(&from, &["produce", "t"], b"1\n2\n");
     check(&from, &["consume", "t", "-g", "g", "-c", "1"], "1\n");
     to.before(ApiKey::Produce, |_, _| ());
@@ -421,7 +439,8 @@ fn group_sync_fails_if_the_target_end_offset_is_unavailable() {
 
 #[test]
 fn following_mirror_survives_a_source_outage() {
-    let (from, to) = (ProxiedNode::start(), Node::start());
+    let from = ProxiedNode::start();
+    let to = Node::start();
     let mirrored = |expected: &str| wait_for_records(&to, "t", expected);
     ok(&from.node, &["produce", "t"], b"1\n");
     let mut mirror = MirrorProcess::start(&from.address, &to);
@@ -435,7 +454,8 @@ fn following_mirror_survives_a_source_outage() {
 
 #[test]
 fn source_expansion_does_not_hide_a_deleted_target() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["produce", "t"], b"1\n");
     let mut mirror = MirrorProcess::start(from.address(), &to);
     let mirrored = |expected: &str| {
@@ -452,7 +472,8 @@ fn source_expansion_does_not_hide_a_deleted_target() {
 /// The mirror continues with partition 0 at once. When it misses partition 1, it drops the topic and adds it again.
 #[test]
 fn readded_topic_keeps_its_progress_and_offset_map() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["produce", "t", "--create=2", "-p", "0"], lines(1..=2).as_bytes());
     let mut mirror = MirrorProcess::start(from.address(), &to);
     let mirrored = |expected: String| {
@@ -479,7 +500,8 @@ fn readded_topic_keeps_its_progress_and_offset_map() {
 
 #[test]
 fn topic_deletions_do_not_delay_adding_new_topics() {
-    let (from, to) = (ProxiedNode::start(), Node::start());
+    let from = ProxiedNode::start();
+    let to = Node::start();
     for topic in ["a", "b"] {
         ok(&from.node, &["produce", topic], b"1\n");
     }
@@ -526,7 +548,8 @@ fn regex_followers_forget_deleted_topics() {
 /// The old topic's saved progress would skip the first records.
 #[test]
 fn topic_recreated_during_list_offsets_is_read_from_the_start() {
-    let (from, to) = (ProxiedNode::start(), Node::start());
+    let from = ProxiedNode::start();
+    let to = Node::start();
     ok(&from.node, &["produce", "t"], b"a\nb\n");
     ok(&to, &["mirror", &from.address, to.address()], b"");
     let address = from.node.address().to_owned();
@@ -544,7 +567,8 @@ fn topic_recreated_during_list_offsets_is_read_from_the_start() {
 
 #[test]
 fn following_mirror_survives_a_topic_that_shrinks_while_being_added() {
-    let (from, to) = (ProxiedNode::start(), Node::start());
+    let from = ProxiedNode::start();
+    let to = Node::start();
     ok(&from.node, &["produce", "b"], b"1\n");
     let mut mirror = MirrorProcess::start(&from.address, &to);
     wait_for_records(&to, "b", "1\n");
@@ -561,7 +585,8 @@ fn following_mirror_survives_a_topic_that_shrinks_while_being_added() {
 #[test]
 fn copy_and_mirror_ignore_auto_offset_reset_after_a_trim() {
     for subcommand in ["topic copy t c -b FROM", "mirror FROM TO"] {
-        let (from, to) = (ProxiedNode::start(), Node::start());
+        let from = ProxiedNode::start();
+        let to = Node::start();
         ok(&from.node, &["produce", "t"], b"1\n2\n3\n");
         from.before(ApiKey::Fetch, |_, node| node(&["topic", "trim", "t", "-o", "1", "-y"]));
         let words = subcommand.replace("FROM", &from.address).replace("TO", to.address()) + " --profile p";
@@ -575,7 +600,8 @@ fn copy_and_mirror_ignore_auto_offset_reset_after_a_trim() {
 
 #[test]
 fn following_mirror_starts_despite_an_offline_partition() {
-    let (from, to) = (Sandbox::with_nodes(3), Node::start());
+    let from = Sandbox::with_nodes(3);
+    let to = Node::start();
     from.run("topic create t --assign 1,3,3").assert_success();
     let write = |partition: u32, line: &str| {
         std::fs::write(from.path("line"), line).unwrap();
@@ -601,7 +627,8 @@ fn following_mirror_starts_despite_an_offline_partition() {
 
 #[test]
 fn target_data_loss_is_recorded_despite_a_source_outage() {
-    let (from, to) = (ProxiedNode::start(), ProxiedNode::start());
+    let from = ProxiedNode::start();
+    let to = ProxiedNode::start();
     ok(&from.node, &["produce", "t"], b"1\n2\n");
     let words = ["mirror", &from.address, &to.address];
     ok(&to.node, &words, b"");
@@ -629,7 +656,8 @@ fn target_data_loss_is_recorded_despite_a_source_outage() {
 #[test]
 fn temporarily_unauthorized_target_is_not_treated_as_deleted() {
     let settings = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
-    let (from, to) = (Node::start(), Node::start_with(&settings));
+    let from = Node::start();
+    let to = Node::start_with(&settings);
     ok(&from, &["produce", "t"], b"1\n");
     let mut mirror = MirrorProcess::start(from.address(), &to);
     wait_for_records(&to, "t", "1\n");
@@ -644,7 +672,8 @@ fn temporarily_unauthorized_target_is_not_treated_as_deleted() {
 
 #[test]
 fn following_mirror_survives_a_topic_that_grows_while_being_added() {
-    let (from, to) = (ProxiedNode::start(), Node::start());
+    let from = ProxiedNode::start();
+    let to = Node::start();
     ok(&from.node, &["produce", "t"], b"1\n");
     from.before(ApiKey::OffsetCommit, |_, node| node(&["topic", "grow", "t", "+1"]));
     let _mirror = MirrorProcess::start(&from.address, &to);
@@ -656,7 +685,8 @@ fn following_mirror_survives_a_topic_that_grows_while_being_added() {
 /// Progress is saved under the old cluster's id, so the next run would copy everything again.
 #[test]
 fn following_mirror_detects_a_replaced_target_cluster() {
-    let (from, to) = (Node::start(), ProxiedNode::start());
+    let from = Node::start();
+    let to = ProxiedNode::start();
     ok(&from, &["produce", "t"], b"1\n");
     let mut mirror =
         MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), &to.address, "--follow"]));
@@ -668,7 +698,8 @@ fn following_mirror_detects_a_replaced_target_cluster() {
 
 #[test]
 fn stalled_target_is_reported() {
-    let (from, to) = (Node::start(), ProxiedNode::start());
+    let from = Node::start();
+    let to = ProxiedNode::start();
     ok(&from, &["produce", "t"], b"x\n");
     let _held = to.hold_next(ApiKey::Produce);
     MirrorProcess::start(from.address(), &to.node).expect_stderr("stalled waiting for the target");
@@ -676,7 +707,8 @@ fn stalled_target_is_reported() {
 
 #[test]
 fn rejecting_target_is_reported_even_with_a_full_buffer() {
-    let (from, to) = (Node::start(), ProxiedNode::start());
+    let from = Node::start();
+    let to = ProxiedNode::start();
     ok(&from, &["produce", "t"], lines(1..=100_000).as_bytes());
     to.reject_produce();
     let words = ["mirror", from.address(), &to.address, "-X", "buffer.memory=100000"];
@@ -685,7 +717,8 @@ fn rejecting_target_is_reported_even_with_a_full_buffer() {
 
 #[test]
 fn dry_run_shows_the_plan() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["produce", "t"], b"a\nb\n");
     ok(&from, &["mirror", from.address(), to.address()], b"");
     ok(&from, &["produce", "t"], b"c\n");
@@ -710,7 +743,8 @@ fn dry_run_shows_the_plan() {
 #[test]
 fn dry_run_reports_authorization_failures_and_shows_the_rest() {
     let open = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
-    let (from, to) = (Node::start_with(&open), Node::start_with(&open));
+    let from = Node::start_with(&open);
+    let to = Node::start_with(&open);
     ok(&from, &["topic", "create", "a", "b", "-p", "2"], b"");
     ok(&to, &["topic", "create", "a", "b"], b"");
     ok(&from, &["acl", "add", "read", "--user", "other", "--group", "*"], b"");
@@ -723,7 +757,8 @@ fn dry_run_reports_authorization_failures_and_shows_the_rest() {
 
 #[test]
 fn only_mirror_groups_are_skipped_and_other_groups_are_not_overwritten() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["produce", "t"], b"a\n");
     ok(&from, &["consume", "t", "-e", "-g", "klog-mirrored"], b"");
     let output = klog(&from, &["mirror", from.address(), to.address(), "--name", "klog-mirrored"], b"");

@@ -6,7 +6,8 @@ use crate::support::{Node, TEST_TIMEOUT, until};
 
 #[test]
 fn following_mirror_propagates_set_and_unset_configs() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "t"], b"");
     ok(&to, &["topic", "create", "t", "-c", "max.message.bytes=5000"], b"");
     let _mirror = MirrorProcess::start(from.address(), &to);
@@ -26,7 +27,8 @@ fn following_mirror_propagates_set_and_unset_configs() {
 /// The target may be an archive, or source and target may have been swapped by mistake.
 #[test]
 fn mirror_never_shortens_the_retention_of_a_non_empty_target() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "archive", "empty", "-c", "retention.ms=3600000", "-c", "cleanup.policy=compact"], b"");
     ok(&to, &["topic", "create", "archive", "empty", "-c", "retention.ms=-1"], b"");
     ok(&to, &["produce", "archive"], b"old\n");
@@ -63,7 +65,8 @@ fn mirror_never_shortens_the_retention_of_a_non_empty_target() {
 /// Compaction would delete records now. Without it, retention will delete records that the source keeps forever, so the mirror warns.
 #[test]
 fn mirror_never_tightens_compaction_of_a_non_empty_target() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "t", "lag", "-c", "cleanup.policy=compact", "-c", "min.compaction.lag.ms=0"], b"");
     ok(&from, &["topic", "config", "set", "lag", "max.compaction.lag.ms=1000"], b"");
     ok(&to, &["topic", "create", "lag", "-c", "cleanup.policy=compact", "-c", "min.compaction.lag.ms=9000000"], b"");

@@ -13,7 +13,8 @@ use crate::support::{Node, TEST_TIMEOUT, until};
 /// Producers switch to the target first, and a final run translates the groups.
 #[test]
 fn translated_offset_does_not_skip_records_produced_to_the_target() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     let mirror = ["mirror", from.address(), to.address(), "--groups", "g"];
     ok(&from, &["topic", "create", "empty"], b"");
     // This topic ends in a transaction marker.
@@ -32,7 +33,8 @@ fn translated_offset_does_not_skip_records_produced_to_the_target() {
 
 #[test]
 fn group_older_than_the_offset_map_is_reported() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     // The offset map gets more entries than a commit can store.
     ok(&from, &["produce", "t", "--txn", "p", "--txn-every", "1"], lines(1..=700).as_bytes());
     let mirrored_at = |position| {
@@ -46,7 +48,8 @@ fn group_older_than_the_offset_map_is_reported() {
 
 #[test]
 fn mirror_and_copy_cannot_share_a_progress_group() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     let mirror = |name| vec!["mirror", from.address(), to.address(), "-t", "t", "--name", name];
     let copy = |id| vec!["topic", "copy", "t", id, "--txn", id];
     ok(&from, &["produce", "t"], b"1\n");
@@ -61,7 +64,8 @@ fn mirror_and_copy_cannot_share_a_progress_group() {
 /// As when `__consumer_offsets` lacks in-sync replicas.
 #[test]
 fn mirroring_continues_while_the_source_rejects_commits() {
-    let (from, to) = (ProxiedNode::start(), Node::start());
+    let from = ProxiedNode::start();
+    let to = Node::start();
     ok(&from.node, &["produce", "t"], b"1\n");
     let mut follower = MirrorProcess::start(from.node.address(), &to);
     let has = |records: &str| {
@@ -81,7 +85,8 @@ fn mirroring_continues_while_the_source_rejects_commits() {
 /// Consumers with manual assignment commit such offsets.
 #[test]
 fn offsets_of_a_memberless_group_are_not_overwritten() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["produce", "t"], b"1\n2\n");
     ok(&from, &["group", "reset", "app", "-t", "t", "--to", "1", "-y"], b"");
     for words in [&["mirror", from.address(), to.address(), "--name", "app"][..], &["topic", "copy", "t", "c", "--txn", "app"]] {
@@ -95,7 +100,8 @@ fn offsets_of_a_memberless_group_are_not_overwritten() {
 
 #[test]
 fn resetting_a_mirror_skips_nothing_in_an_unread_partition() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     let mirror = ["mirror", from.address(), to.address(), "--name", "m"];
     ok(&from, &["produce", "t"], b"1\n");
     ok(&from, &mirror, b"");
@@ -108,7 +114,8 @@ fn resetting_a_mirror_skips_nothing_in_an_unread_partition() {
 
 #[test]
 fn manually_reset_progress_applies_only_to_the_same_target() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     let mirror = ["mirror", from.address(), to.address(), "--name", "m"];
     ok(&from, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&from, &mirror, b"");
@@ -133,7 +140,8 @@ fn manually_reset_progress_applies_only_to_the_same_target() {
 
 #[test]
 fn following_mirror_with_json_reports_rejections_immediately() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "x.y", "t"], b"");
     ok(&to, &["topic", "create", "x_y"], b"");
     MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), to.address(), "--follow", "--json"]))
@@ -143,7 +151,8 @@ fn following_mirror_with_json_reports_rejections_immediately() {
 /// Without a committed offset, the group's consumers would start at the end after they migrate.
 #[test]
 fn group_is_translated_in_an_empty_precreated_partition() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     let mirror = ["mirror", from.address(), to.address(), "--groups", "g"];
     ok(&to, &["topic", "create", "t"], b"");
     ok(&from, &["produce", "t"], b"1\n2\n");
@@ -160,7 +169,8 @@ fn group_is_translated_in_an_empty_precreated_partition() {
 /// Clusters started from the same container image often share an id.
 #[test]
 fn clusters_with_the_same_id_are_distinguished() {
-    let (from, data) = (Node::start(), tempfile::tempdir().unwrap());
+    let from = Node::start();
+    let data = tempfile::tempdir().unwrap();
     std::fs::copy(from.data().join("meta.properties"), data.path().join("meta.properties")).unwrap();
     let to = Node::open(data.path(), &[]);
     let id = |node| serde_json::from_slice::<serde_json::Value>(&ok(node, &["cluster", "info", "--json"], b"")).unwrap()["id"].take();
@@ -178,7 +188,8 @@ fn clusters_with_the_same_id_are_distinguished() {
 
 #[test]
 fn group_placed_before_foreign_records_is_reported() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     let message = || String::from_utf8(klog(&from, &["mirror", from.address(), to.address(), "--groups", "g"], b"").stderr).unwrap();
     ok(&to, &["produce", "t"], b"1\n");
     ok(&from, &["topic", "create", "t"], b"");
@@ -190,7 +201,8 @@ fn group_placed_before_foreign_records_is_reported() {
 
 #[test]
 fn shorter_default_retention_in_the_target_is_reported_once() {
-    let (from, to) = (Node::start_with(&["--set=log.retention.ms=-1"]), Node::start_with(&["--set=log.cleanup.policy=compact,delete"]));
+    let from = Node::start_with(&["--set=log.retention.ms=-1"]);
+    let to = Node::start_with(&["--set=log.cleanup.policy=compact,delete"]);
     ok(&from, &["topic", "create", "a", "b"], b"");
     // The first run creates the topics, and the second finds them.
     for _ in 0..2 {

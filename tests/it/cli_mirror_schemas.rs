@@ -6,7 +6,8 @@ use crate::cli_records::{check, klog, ok};
 use crate::support::{Node, TEST_TIMEOUT};
 
 fn start_node() -> Node {
-    let (offsets, transactions) = ("offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1");
+    let offsets = "offsets.topic.num.partitions=1";
+    let transactions = "transaction.state.log.num.partitions=1";
     Node::start_with(&["--registry-listen", "127.0.0.1:0", "--set", offsets, "--set", transactions])
 }
 
@@ -36,7 +37,8 @@ fn assert_exit(output: Output, status: i32, expected: &str) {
 
 #[test]
 fn conflicting_schemas_are_skipped_and_other_topics_are_mirrored() {
-    let (a, b) = (start_node(), start_node());
+    let a = start_node();
+    let b = start_node();
     register(&a, "s", "int");
     register(&b, "s", "string");
     ok(&a, &["produce", "plain"], b"1\n");
@@ -57,7 +59,8 @@ fn conflicting_schemas_are_skipped_and_other_topics_are_mirrored() {
 
 #[test]
 fn an_empty_registry_is_filled_and_updated_until_it_diverges() {
-    let (a, b) = (start_node(), start_node());
+    let a = start_node();
+    let b = start_node();
     ok(&b, &["produce", "_schemas", "-K", "|"], br#"{"keytype":"NOOP","magic":0}|"#);
     register(&a, "s", "int");
     assert_exit(mirror(&a, &b, &["--json"]), 0, "records");

@@ -117,7 +117,8 @@ fn unsent_records_fail_with_the_last_retriable_error() {
     sandbox.cluster("up -d -n 3 --port auto").assert_success();
     sandbox.run("topic create t --assign 1:3 -c min.insync.replicas=2").assert_success();
     sandbox.cluster("stop 3").assert_success();
-    let (lines, failed) = (sandbox.path("lines"), sandbox.path("failed"));
+    let lines = sandbox.path("lines");
+    let failed = sandbox.path("failed");
     std::fs::write(&lines, "a record that is a batch\n".repeat(20)).unwrap();
     let produce = format!("produce t -l {} --failed {} -X batch.size=1 -X delivery.timeout.ms=1000", lines.display(), failed.display());
     // On a stalled machine, the delivery timeout can expire before the first response.

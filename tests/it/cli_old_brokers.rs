@@ -69,7 +69,8 @@ fn no_command_needs_an_old_api_version() {
     let mut offer = RawConnection::connect(from.node.address()).unwrap().call(3, &request);
     for key in &mut offer.api_keys {
         if key.api_key == ApiKey::OffsetCommit.number() {
-            (key.min_version, key.max_version) = (6, 8);
+            key.min_version = 6;
+            key.max_version = 8;
         } else if key.api_key == ApiKey::ApiVersions.number() {
             key.min_version = 3;
         }
@@ -90,7 +91,8 @@ fn no_command_needs_an_old_api_version() {
 
 #[test]
 fn mirror_skips_configs_unknown_to_the_target() {
-    let (from, to) = (ProxiedNode::start(), Node::start());
+    let from = ProxiedNode::start();
+    let to = Node::start();
     let own = |(name, value): (&str, &str)| ResponseConfig {
         name: name.to_owned(),
         value: Some(value.to_owned()),
@@ -112,7 +114,8 @@ fn mirror_skips_configs_unknown_to_the_target() {
 
 #[test]
 fn mirror_does_not_alter_matching_configs() {
-    let (from, to) = (Node::start(), node_advertising(ApiKey::IncrementalAlterConfigs, None));
+    let from = Node::start();
+    let to = node_advertising(ApiKey::IncrementalAlterConfigs, None);
     ok(&from, &["topic", "create", "u", "-c", "retention.ms=-1"], b"");
     for _ in 0..2 {
         let (code, message) = run(&format!("mirror {} {}", from.address(), to.address));
@@ -161,7 +164,8 @@ fn partitions_without_replica_lists_are_not_reported_empty_or_unhealthy() {
     ok(&proxy.node, &["produce", "t"], b"1\n");
     let mut all = RawConnection::connect(proxy.node.address()).unwrap().call(12, &MetadataRequest { topics: None, ..<_>::default() });
     for partition in all.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-        (partition.replica_nodes, partition.isr_nodes) = (Vec::new(), Vec::new());
+        partition.replica_nodes = Vec::new();
+        partition.isr_nodes = Vec::new();
     }
     proxy.mock::<MetadataRequest>(all);
     let shown = |words: &str| {

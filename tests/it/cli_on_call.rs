@@ -237,7 +237,8 @@ fn last_per_key_survives_compaction_during_its_second_pass() {
     let node = node_with_old_values();
     let mut reader = start_last_per_key(&node);
     // The full pipe then blocks the reader.
-    let (mut stdout, mut output) = (BufReader::new(reader.stdout.take().unwrap()), String::new());
+    let mut stdout = BufReader::new(reader.stdout.take().unwrap());
+    let mut output = String::new();
     stdout.read_line(&mut output).unwrap();
     overwrite_and_compact(&node);
     stdout.read_to_string(&mut output).unwrap();

@@ -108,7 +108,9 @@ fn check_completion(shell: &[&str], setup: &str, more: &[(&str, &str)]) {
     if !has(shell[0]) {
         return;
     }
-    let (here, there, home) = (Node::start(), Node::start(), tempfile::tempdir().unwrap());
+    let here = Node::start();
+    let there = Node::start();
+    let home = tempfile::tempdir().unwrap();
     ok(&here, &["topic", "create", "orders", "invoices"], b"");
     ok(&there, &["topic", "create", "elsewhere"], b"");
     for group in ["billing", "my group", "app:v1", "x$(echo${IFS}run)", "z$(echo run)\u{378}", "zone"] {

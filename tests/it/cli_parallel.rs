@@ -39,7 +39,8 @@ fn large_csv_keeps_its_order_and_line_numbers() {
 
 #[test]
 fn records_before_the_end_of_truncated_compressed_json_are_stored() {
-    let (node, mut encoder) = (Node::start(), flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast()));
+    let node = Node::start();
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     write!(encoder, "[{}", (0..COUNT).map(|number| document(number) + ",").collect::<String>()).unwrap();
     encoder.flush().unwrap();
     let output = klog(&node, &["produce", "t", "--input", "json", "--key-field", "id"], encoder.get_ref());

@@ -109,7 +109,8 @@ fn if_exists_and_prune_accept_a_concurrent_deletion() {
 
 #[test]
 fn topic_with_a_metadata_error_is_not_skipped() {
-    let (proxy, to) = (ProxiedNode::start(), Node::start());
+    let proxy = ProxiedNode::start();
+    let to = Node::start();
     ok(&proxy.node, &["topic", "create", "a", "b"], b"");
     let broken = metadata(&proxy.node, "b", |topic| topic.error_code = ErrorCode::KafkaStorageError.code());
     proxy.mock_with(move |request: MetadataRequest| request.topics.is_none().then(|| broken.clone()));
@@ -121,7 +122,8 @@ fn topic_with_a_metadata_error_is_not_skipped() {
 
 #[test]
 fn each_unmatched_regex_is_reported() {
-    let (from, to) = (Node::start(), Node::start());
+    let from = Node::start();
+    let to = Node::start();
     ok(&from, &["topic", "create", "a"], b"");
     for subcommand in ["consume -e", &format!("mirror {} {}", from.address(), to.address())] {
         check_exit(&from, &format!("{subcommand} -r -t a.* -t typo.*"), 0, "no topic matches 'typo.*'");
@@ -130,7 +132,8 @@ fn each_unmatched_regex_is_reported() {
 
 #[test]
 fn top_reports_failed_requests() {
-    let (proxy, top) = (with_a_group(), "top --once --interval 100ms");
+    let proxy = with_a_group();
+    let top = "top --once --interval 100ms";
     let rejected = k09::ResponseGroup { group_id: "g".to_owned(), error_code: ErrorCode::UnknownServerError.code(), ..Default::default() };
     proxy.mock_next::<OffsetFetchRequest>(2, OffsetFetchResponse { groups: vec![rejected], ..Default::default() });
     check_exit(&proxy.node, top, 1, "lag: ");
@@ -150,7 +153,8 @@ fn group_delete_succeeds_only_if_the_broker_confirms() {
 
 #[test]
 fn acl_change_succeeds_only_if_the_broker_confirms() {
-    let (proxy, rule) = (ProxiedNode::start(), "read --user a -t t");
+    let proxy = ProxiedNode::start();
+    let rule = "read --user a -t t";
     proxy.mock_next::<CreateAclsRequest>(1, CreateAclsResponse::default());
     check_exit(&proxy.node, &format!("acl add {rule}"), 1, "UNKNOWN_SERVER_ERROR");
     let acls = vec![k29::ResponseAcl { principal: "User:a".to_owned(), host: "*".to_owned(), operation: 3, permission_type: 3 }];

@@ -33,7 +33,8 @@ fn mirror_pipelines_requests_to_source_and_target() {
     let of_source = [ApiKey::DescribeConfigs, ApiKey::OffsetCommit].map(|api| (true, api));
     let of_target = [ApiKey::CreateTopics, ApiKey::DescribeConfigs, ApiKey::OffsetFetch].map(|api| (false, api));
     for (is_source, api) in of_source.into_iter().chain(of_target) {
-        let (from, to) = (ProxiedNode::start(), ProxiedNode::start());
+        let from = ProxiedNode::start();
+        let to = ProxiedNode::start();
         for name in ["a", "b"] {
             ok(&from.node, &["produce", name], b"x\ny\n");
             ok(&from.node, &["consume", name, "-g", name, "-o", "start", "-c", "1"], b"");

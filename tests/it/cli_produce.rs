@@ -234,7 +234,8 @@ fn terminal_hangup_aborts_the_transaction() {
 
 #[test]
 fn producing_is_not_blocked_by_an_unread_report() {
-    let (node, input) = (node_with_topic(), input_of(100_000));
+    let node = node_with_topic();
+    let input = input_of(100_000);
     let (mut child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), "--report", "%o\\n", "-X", "batch.size=16384"]);
     until("all are stored", TEST_TIMEOUT, || (stored(&node) == lines(1..=100_000)).then_some(()));
     assert!(io::read_to_string(child.stdout.take().unwrap()).unwrap() == lines(0..=99_999));
@@ -243,7 +244,8 @@ fn producing_is_not_blocked_by_an_unread_report() {
 
 #[test]
 fn signal_aborts_the_transaction_despite_blocked_stdout() {
-    let (node, input) = (node_with_topic(), input_of(1_000_000));
+    let node = node_with_topic();
+    let input = input_of(1_000_000);
     let (mut child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), "--txn", "id", "-T"]);
     wait_until_written(&node);
     ok(&node, &["produce", "t"], b"behind\n");
@@ -258,7 +260,8 @@ fn signal_aborts_the_transaction_despite_blocked_stdout() {
 
 #[test]
 fn signal_is_handled_between_transactions() {
-    let (node, input) = (node_with_topic(), input_of(100_000));
+    let node = node_with_topic();
+    let input = input_of(100_000);
     let (child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), "--txn", "id", "--txn-every", "1"]);
     wait_until_written(&node);
     interrupt(&child);
@@ -269,8 +272,10 @@ fn signal_is_handled_between_transactions() {
 
 #[test]
 fn signal_interrupts_opening_a_named_pipe() {
-    let (node, dir) = (node_with_topic(), tempfile::tempdir().unwrap());
-    let (input, pipe) = (input_of(1), dir.path().join("pipe"));
+    let node = node_with_topic();
+    let dir = tempfile::tempdir().unwrap();
+    let input = input_of(1);
+    let pipe = dir.path().join("pipe");
     nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
     let (child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), pipe.to_str().unwrap()]);
     wait_until_written(&node);
@@ -286,7 +291,8 @@ fn signal_interrupts_opening_a_named_pipe() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn stdout_write_error_does_not_hide_committed_records() {
-    let (node, input) = (node_with_topic(), input_of(5));
+    let node = node_with_topic();
+    let input = input_of(5);
     for shown in [&["-T"][..], &["--report", "%o"]] {
         let mut command = writer(&node, &[&["-l", input.path().to_str().unwrap(), "--txn", "id"], shown].concat());
         let (code, stderr) = wait_for_exit(command.stdout(File::create("/dev/full").unwrap()).spawn().unwrap());
@@ -297,7 +303,8 @@ fn stdout_write_error_does_not_hide_committed_records() {
 /// The previous `--failed` file may be this run's input, through a pipe.
 #[test]
 fn interrupted_run_keeps_the_previous_and_new_failed_files() {
-    let (node, dir) = (node_with_topic(), tempfile::tempdir().unwrap());
+    let node = node_with_topic();
+    let dir = tempfile::tempdir().unwrap();
     let failed = dir.path().join("failed");
     for (before, kept) in [("first\n", "failed.before"), ("second\n", "failed.before2")] {
         fs::write(&failed, before).unwrap();
@@ -317,7 +324,8 @@ fn interrupted_run_keeps_the_previous_and_new_failed_files() {
 #[test]
 fn previous_failed_file_is_kept_if_a_pipe_may_not_have_read_it() {
     for (input, name) in [(&[][..], "failed"), (&["-l", "/dev/stdin"], "failed"), (&[], "link")] {
-        let (node, dir) = (node_with_topic(), tempfile::tempdir().unwrap());
+        let node = node_with_topic();
+        let dir = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink("failed", dir.path().join("link")).unwrap();
         let failed = dir.path().join(name);
         fs::write(&failed, "before\n").unwrap();
@@ -345,7 +353,8 @@ fn previous_failed_file_is_kept_if_the_pipe_supplied_fewer_records() {
 
 #[test]
 fn previous_failed_file_stays_readable_if_it_cannot_be_renamed() {
-    let (node, dir) = (node_with_topic(), tempfile::tempdir().unwrap());
+    let node = node_with_topic();
+    let dir = tempfile::tempdir().unwrap();
     let failed = dir.path().join("f".repeat(255));
     fs::write(&failed, "before\n").unwrap();
     let reader = File::open(&failed).unwrap();
@@ -356,7 +365,8 @@ fn previous_failed_file_stays_readable_if_it_cannot_be_renamed() {
 /// As with `2>&1 | less`.
 #[test]
 fn report_and_error_lines_do_not_interleave_in_one_pipe() {
-    let (node, input) = (node_with_topic(), tempfile::NamedTempFile::new().unwrap());
+    let node = node_with_topic();
+    let input = tempfile::NamedTempFile::new().unwrap();
     fs::write(&input, format!("{}no json\n", "{\"value\":\"a\"}\n".repeat(2000)).repeat(150)).unwrap();
     let (reader, pipe) = io::pipe().unwrap();
     let flags = ["-J", "-l", input.path().to_str().unwrap(), "--report", "stored %i\\n", "--failed", "/dev/stdout"];
@@ -448,7 +458,8 @@ fn first_record_of_a_topic_waits_out_an_outage() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
     command.args(["-b", &proxy.address, "produce", "-J", "-X", "default.api.timeout.ms=2000"]);
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let (mut stdin, mut message) = (child.stdin.take().unwrap(), BufReader::new(child.stderr.take().unwrap()).lines());
+    let mut stdin = child.stdin.take().unwrap();
+    let mut message = BufReader::new(child.stderr.take().unwrap()).lines();
     writeln!(stdin, r#"{{"topic":"t","value":"a"}}"#).unwrap();
     wait_until_written(&proxy.node);
     proxy.set_disconnected(true);
@@ -468,7 +479,8 @@ fn topic_that_timed_out_during_an_outage_is_retried_afterwards() {
     command.args(["-b", &proxy.address, "produce", "-J"]);
     command.args(["default.api.timeout.ms=4000", "request.timeout.ms=4000", "delivery.timeout.ms=5000"].map(|set| format!("-X{set}")));
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let (mut stdin, mut message) = (child.stdin.take().unwrap(), BufReader::new(child.stderr.take().unwrap()).lines());
+    let mut stdin = child.stdin.take().unwrap();
+    let mut message = BufReader::new(child.stderr.take().unwrap()).lines();
     writeln!(stdin, r#"{{"topic":"t","value":"a"}}"#).unwrap();
     wait_until_written(&proxy.node);
     proxy.set_disconnected(true);
@@ -559,7 +571,8 @@ fn acks_0_batches_respect_max_message_bytes() {
 
 #[test]
 fn acks_0_batches_are_small_if_the_limit_is_unreadable() {
-    let (authorizer, open) = ("authorizer.class.name=StandardAuthorizer", "allow.everyone.if.no.acl.found=true");
+    let authorizer = "authorizer.class.name=StandardAuthorizer";
+    let open = "allow.everyone.if.no.acl.found=true";
     let node = Node::start_with(&["--set", authorizer, "--set", open, "--http", "127.0.0.1:0"]);
     for operation in ["create", "write", "read"] {
         ok(&node, &["acl", "add", operation, "--user", "ANONYMOUS", "--topic", "t"], b"");

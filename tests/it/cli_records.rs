@@ -303,7 +303,8 @@ fn failed_file_names_topic_and_partition() {
 /// The file may be the input, through a pipe whose writer has not opened it yet.
 #[test]
 fn previous_failed_file_is_kept_until_the_input_is_read() {
-    let (node, dir) = (Node::start(), tempfile::tempdir().unwrap());
+    let node = Node::start();
+    let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("failed");
     std::fs::write(&file, "before\n").unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
@@ -347,7 +348,8 @@ fn negative_timestamp_is_printed_and_copied() {
 
 #[test]
 fn missing_timestamp_is_preserved_in_the_failed_file() {
-    let (node, dir) = (Node::start(), tempfile::tempdir().unwrap());
+    let node = Node::start();
+    let dir = tempfile::tempdir().unwrap();
     let failed = dir.path().join("failed");
     ok(&node, &["topic", "create", "compacted", "-c", "cleanup.policy=compact"], b"");
     klog(&node, &["produce", "compacted", "-f", "%T %v\\n", "--failed", failed.to_str().unwrap()], b"-1 keyless\n");

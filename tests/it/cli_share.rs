@@ -179,7 +179,8 @@ fn lag_reaches_zero_behind_offsets_without_records() {
 
 #[test]
 fn the_retry_delay_doubles_but_does_not_delay_the_exit() {
-    let (shell, started) = (Shell::with_records(2), Instant::now());
+    let shell = Shell::with_records(2);
+    let started = Instant::now();
     assert_eq!(shell.run("take -c 3 --retry-delay 500ms --exec 'cat; false'", 1, "failed for 1 record"), "111");
     assert!(started.elapsed().as_millis() >= 1500);
     shell.run("take -c 1 --retry-delay 1h --exec false", 1, "failed for 1 record");
@@ -196,7 +197,8 @@ fn jobs_run_concurrently() {
 fn a_running_command_keeps_its_lock() {
     let shell = Shell::with_records(2);
     shell.check("klog group config set g share.record.lock.duration.ms=3000 >&2", "");
-    let (running, stopped) = (shell.hold(), shell.hold());
+    let running = shell.hold();
+    let stopped = shell.hold();
     // The second lock is newer, so its expiry proves that the first was renewed.
     stopped.signal(Signal::SIGSTOP);
     shell.check("take -c 1", "2\n");

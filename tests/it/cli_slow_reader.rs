@@ -193,7 +193,8 @@ fn end_offset_does_not_apply_to_a_recreated_topic() {
 fn member_with_blocked_stdout_rediscovers_its_coordinator() {
     let proxy = ProxiedNode::start();
     ok(&proxy.node, &["produce", "t"], lines(1..=200_000).as_bytes());
-    let (is_on, response_count) = (Arc::new(AtomicBool::new(false)), AtomicUsize::new(0));
+    let is_on = Arc::new(AtomicBool::new(false));
+    let response_count = AtomicUsize::new(0);
     let is_rebalancing = Arc::clone(&is_on);
     proxy.mock_with(move |_: HeartbeatRequest| {
         let codes = [ErrorCode::RebalanceInProgress, ErrorCode::NotCoordinator];

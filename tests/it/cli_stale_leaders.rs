@@ -76,7 +76,8 @@ fn relative_group_reset_ignores_stale_committed_offsets() {
 
 #[test]
 fn mirror_ignores_a_stale_end_offset_in_the_target() {
-    let (from, to) = (Node::start(), ProxiedNode::start());
+    let from = Node::start();
+    let to = ProxiedNode::start();
     let mirrors = || ok(&from, &["mirror", from.address(), &to.address], b"");
     ok(&from, &["produce", "t"], b"1\n");
     mirrors();

@@ -238,7 +238,8 @@ fn line_truncated_by_the_terminal_is_not_stored() {
 
 #[test]
 fn messages_are_printed_above_the_progress_line() {
-    let (node, sandbox) = (Node::start(), Sandbox::new());
+    let node = Node::start();
+    let sandbox = Sandbox::new();
     let good = "{\"value\":\"a\"}\n";
     std::fs::write(sandbox.path("lines"), format!("{}bad\n{}", good.repeat(40), good.repeat(1000))).unwrap();
     let writer = klog(&node, &format!("produce t -J --rate 20 -l {}", sandbox.path("lines").display()));
@@ -292,7 +293,8 @@ fn cluster_run_leaves_sigquit_to_its_command() {
 /// The terminal on stdout disappears without a signal.
 #[test]
 fn foreground_cluster_shuts_down_after_losing_its_terminal() {
-    let (sandbox, pty) = (Sandbox::new(), nix::pty::openpty(None, None).unwrap());
+    let sandbox = Sandbox::new();
+    let pty = nix::pty::openpty(None, None).unwrap();
     // Only this process may hold the master side open.
     nix::fcntl::fcntl(&pty.master, nix::fcntl::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC)).unwrap();
     let mut command = sandbox.command(&["cluster", "up", "-n", "1", "--port", "auto"]);
@@ -332,7 +334,9 @@ fn top_scrolls_filters_and_has_help() {
     ok(&node, &Vec::from_iter(["topic", "create"].into_iter().chain(names.iter().map(String::as_str))), b"");
     let mut top = klog(&node, "top");
     top.wait_for_text("queue00");
-    let (end, up, home) = ("\x1b[F", "\x1b[A", "\x1b[H");
+    let end = "\x1b[F";
+    let up = "\x1b[A";
+    let home = "\x1b[H";
     // In the filter and on the help page, q does not quit.
     for (keys, shown) in
         [(end, "queue59"), (up, "1 below"), (home, "queue00"), ("/qUEUE58\r", "queue58"), ("?", "any key"), ("q", "filter: qUEUE58")]

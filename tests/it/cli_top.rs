@@ -116,7 +116,8 @@ fn top_can_be_suspended() {
 #[test]
 fn typeahead_is_ignored() {
     let sandbox = Sandbox::with_nodes(1);
-    let (top, mut shell) = (sandbox.command(&["top"]), std::process::Command::new("sh"));
+    let top = sandbox.command(&["top"]);
+    let mut shell = std::process::Command::new("sh");
     shell.args(["-c", "read line; exec $0 top", env!("CARGO_BIN_EXE_klog")]);
     shell.envs(top.get_envs().filter_map(|(name, value)| Some((name, value?)))).env_remove("KLOG_BROKERS");
     let mut live = Terminal::start(shell);
@@ -174,7 +175,9 @@ fn failover_is_measured_and_nothing_is_lost() {
     let measured = sandbox.command(&["bench", "failover", "--rounds", "1", "--json"]).env("TMPDIR", &temporary).output().unwrap();
     assert!(measured.status.success(), "{measured:?}");
     let measured: Value = serde_json::from_slice(&measured.stdout).unwrap();
-    let (lost, doubled, in_order) = (&measured["lost"], &measured["doubled"], &measured["in_order"]);
+    let lost = &measured["lost"];
+    let doubled = &measured["doubled"];
+    let in_order = &measured["in_order"];
     assert_eq!((lost, doubled, in_order), (&0.into(), &0.into(), &true.into()), "{measured}");
     assert!(measured["acknowledged"].as_u64().unwrap() > 0, "{measured}");
     assert_eq!(measured["rounds"].as_array().unwrap().len(), 1, "{measured}");
@@ -197,7 +200,8 @@ fn bench_latency_counts_from_the_scheduled_send_time() {
         let words =
             ["bench", subcommand, "--rate", "1000000000", "-c", "30000", "--json", "-X", "buffer.memory=20000", "-X", "batch.size=1000"];
         let measured: Value = serde_json::from_slice(&ok(&node, &words, b"")).unwrap();
-        let (mean_ms, seconds) = (measured["latency_ms"]["mean"].as_f64().unwrap(), measured["seconds"].as_f64().unwrap());
+        let mean_ms = measured["latency_ms"]["mean"].as_f64().unwrap();
+        let seconds = measured["seconds"].as_f64().unwrap();
         assert!(seconds * 1000.0 < mean_ms * 20.0, "{subcommand}: {measured}");
     }
 }

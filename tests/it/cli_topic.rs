@@ -77,7 +77,8 @@ fn earlier_compaction_requires_confirmation() {
     sandbox.run("topic create keyed -c cleanup.policy=compact -c min.compaction.lag.ms=1000").assert_success();
     let copied = sandbox.run("topic copy keyed plain -c cleanup.policy=delete -c preallocate=true").assert_success();
     assert!(copied.stderr.contains("preallocate has no effect"), "{copied:?}");
-    let (file, sooner) = (sandbox.path("topics.yaml"), "{configs: {min.compaction.lag.ms: 5}}");
+    let file = sandbox.path("topics.yaml");
+    let sooner = "{configs: {min.compaction.lag.ms: 5}}";
     std::fs::write(&file, format!("topics: {{keyed: {sooner}, plain: {sooner}}}\n")).unwrap();
     sandbox.klog(&["topic", "apply", "-f", file.to_str().unwrap()]).assert_failure(1, &["Reduce retention of keyed, which"]);
 }
@@ -374,7 +375,8 @@ fn copy_uses_the_codec_of_its_source() {
 
 #[test]
 fn apply_sets_configs_that_equal_the_default() {
-    let (node, dir) = (Node::start(), tempfile::tempdir().unwrap());
+    let node = Node::start();
+    let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("topics.yaml");
     ok(&node, &["topic", "create", "t"], b"");
     let text = "topics:\n  t:\n    configs: {retention.ms: 604800000, cleanup.policy: 'compact, delete'}\n";

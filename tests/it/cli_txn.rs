@@ -326,7 +326,8 @@ fn stuck_abort_reports_what_it_is_waiting_for() {
 fn transaction_with_pending_markers_is_not_reported_complete() {
     for (state, result) in [("PrepareCommit", "is being committed"), ("PrepareAbort", "is being aborted")] {
         let proxy = ProxiedNode::start();
-        let (transactional_id, transaction_state) = ("x".to_owned(), state.to_owned());
+        let transactional_id = "x".to_owned();
+        let transaction_state = state.to_owned();
         let transaction_states = vec![ResponseTransactionState { transactional_id, transaction_state, ..Default::default() }];
         proxy.mock::<DescribeTransactionsRequest>(DescribeTransactionsResponse { transaction_states, ..Default::default() });
         check(&proxy.node, &["txn", "abort", "x", "-y", "--no-headers"], &format!("x\t{result}\n"));
@@ -500,7 +501,8 @@ fn start_offset_past_an_open_transaction_is_honoured() {
 #[test]
 fn late_commit_does_not_apply_to_a_recreated_source() {
     let proxy = ProxiedNode::start();
-    let (node, copy) = (&proxy.node, ["topic", "copy", "a", "b", "--txn", "id"]);
+    let node = &proxy.node;
+    let copy = ["topic", "copy", "a", "b", "--txn", "id"];
     ok(node, &["produce", "a"], b"x\ny\n");
     ok(node, &copy, b"");
     // The first commit only verifies the coordinator.

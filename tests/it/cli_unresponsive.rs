@@ -145,7 +145,8 @@ fn following_consumer_reports_a_stalled_leader_and_keeps_its_start_offset() {
 #[test]
 fn hung_name_resolution_does_not_block_exit() {
     let Some(mut command) = in_mount_namespace() else { return };
-    let (node, sandbox) = (Node::start(), Sandbox::new());
+    let node = Node::start();
+    let sandbox = Sandbox::new();
     let script = r#"mkfifo "$0" && mount --bind "$0" /etc/hosts && exec timeout -s KILL 30 "$1" topic list -b "localhost:1,$2""#;
     command.args(["sh", "-c", script]).arg(sandbox.path("hosts")).args([env!("CARGO_BIN_EXE_klog"), node.address()]);
     let output = command.env("XDG_CONFIG_HOME", sandbox.path("config")).output().unwrap();
@@ -174,7 +175,8 @@ fn server_that_is_not_a_broker_is_reported() {
     std::thread::scope(|scope| {
         for address in [hole.address.to_string(), silent] {
             for words in subcommands {
-                let (sandbox, address) = (&sandbox, address.clone());
+                let sandbox = &sandbox;
+                let address = address.clone();
                 scope.spawn(move || {
                     run_promptly(sandbox, &[&["-b", address.as_str()], words].concat()).assert_failure(1, &[&address, "klog serve"])
                 });
@@ -248,7 +250,8 @@ fn resumed_node_does_not_act_as_a_stale_leader() {
         // The session timeout exceeds the time for which a resumed node holds client requests.
         let session_ms = if is_isolated { 6000 } else { 1000 };
         let brokers = sandbox.cluster(&format!("up -d --port auto --set broker.session.timeout.ms={session_ms}")).assert_success().stdout;
-        let (brokers, next) = (brokers.trim().split(',').collect::<Vec<_>>(), id % 3 + 1);
+        let brokers = brokers.trim().split(',').collect::<Vec<_>>();
+        let next = id % 3 + 1;
         sandbox.run(&format!("topic create t --assign {id}:{next}")).assert_success();
         let [mut old, mut new] = [id, next].map(|id| RawConnection::connect(brokers[id - 1]).unwrap());
         until("it leads", TEST_TIMEOUT, || (append(&mut old) == ErrorCode::None).then_some(()));

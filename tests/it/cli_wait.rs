@@ -41,7 +41,8 @@ fn markers_and_aborted_records_are_neither_counted_nor_awaited() {
     let broker = Broker::start();
     broker.run("topic wait TOPIC --records 0 --timeout 0s").assert_failure(1, &["timed out", "does not exist"]);
     broker.run("group wait g --timeout 0s").assert_failure(1, &["group 'g': it does not exist"]);
-    let (topic_wait, group_wait) = (broker.spawn("topic wait TOPIC --records 2 --json"), broker.spawn("group wait g -t TOPIC"));
+    let topic_wait = broker.spawn("topic wait TOPIC --records 2 --json");
+    let group_wait = broker.spawn("group wait g -t TOPIC");
     broker.run("topic create TOPIC -p 2").assert_success();
     broker.produce("-p 0 --txn first", "a\nb\n");
     assert_eq!(finish(topic_wait).assert_success().json()["records"], 2);

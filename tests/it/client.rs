@@ -114,7 +114,8 @@ async fn paused_partition_counts_as_behind_until_the_next_fetch() {
     let node = Node::start();
     let client = client(&node, &[]).await;
     create(&client.admin(), "t", 1, &[]).await;
-    let (mut consumer, only) = (Consumer::new(&client), tp("t", 0));
+    let mut consumer = Consumer::new(&client);
+    let only = tp("t", 0);
     consumer.enable_merge_mode(1 << 20);
     consumer.assign(&[(only.clone(), Position::Earliest)]).await.unwrap();
     for _ in 0..2 {
@@ -181,8 +182,8 @@ async fn rejected_record_does_not_fail_its_batch() {
     let producer = Producer::new(&client, |_| ());
     let mut writer = producer.topic(&topic("compact")).await.unwrap();
     let mut other = producer.topic(&topic("compact")).await.unwrap();
-    let (bare, keyed) =
-        (NewRecord { value: Some(b"v"), ..NewRecord::default() }, NewRecord { key: Some(b"k"), value: Some(b"v"), ..NewRecord::default() });
+    let bare = NewRecord { value: Some(b"v"), ..NewRecord::default() };
+    let keyed = NewRecord { key: Some(b"k"), value: Some(b"v"), ..NewRecord::default() };
     let (rejected, kept) = tokio::join!(writer.send(&bare), other.send(&keyed));
     assert_eq!(rejected.unwrap_err().code(), Some(ErrorCode::InvalidRecord));
     kept.unwrap();
@@ -512,10 +513,15 @@ async fn extreme_config_values_do_not_break_the_client() {
     let node = Node::start();
     crate::cli_records::ok(&node, &["topic", "create", "t"], b"");
     let mut config = ClientConfig::new(node.address());
-    (config.request_timeout, config.metadata_age_max, config.producer.delivery_timeout) = (Duration::MAX, Duration::MAX, Duration::MAX);
-    (config.producer.linger, config.producer.in_flight_max) = (Some(Duration::MAX), 0);
-    (config.consumer.poll_interval_max, config.consumer.queued_bytes_max) = (Duration::MAX, 0);
-    let (client, topic) = (Client::connect(config).await.unwrap(), TopicName::new("t").unwrap());
+    config.request_timeout = Duration::MAX;
+    config.metadata_age_max = Duration::MAX;
+    config.producer.delivery_timeout = Duration::MAX;
+    config.producer.linger = Some(Duration::MAX);
+    config.producer.in_flight_max = 0;
+    config.consumer.poll_interval_max = Duration::MAX;
+    config.consumer.queued_bytes_max = 0;
+    let client = Client::connect(config).await.unwrap();
+    let topic = TopicName::new("t").unwrap();
     let producer = Producer::new(&client, |_| ());
     let partition = producer.topic(&topic).await.unwrap().push(&NewRecord::default(), 0).unwrap();
     let mut consumer = Consumer::new(&client);

@@ -28,11 +28,13 @@ struct MockBroker {
 
 impl MockBroker {
     fn start() -> MockBroker {
-        let (proxy, shown) = (ProxiedNode::start(), Arc::<Mutex<Vec<String>>>::default());
+        let proxy = ProxiedNode::start();
+        let shown = Arc::<Mutex<Vec<String>>>::default();
         proxy.mock::<SaslHandshakeRequest>(<_>::default());
         let all = Arc::clone(&shown);
         proxy.mock_with(move |request: SaslAuthenticateRequest| {
-            let (message, mut all) = (String::from_utf8_lossy(&request.auth_bytes).replace('\x01', "|"), all.lock().unwrap());
+            let message = String::from_utf8_lossy(&request.auth_bytes).replace('\x01', "|");
+            let mut all = all.lock().unwrap();
             if message == "|" {
                 return Some(SaslAuthenticateResponse { error_code: ErrorCode::SaslAuthenticationFailed.code(), ..<_>::default() });
             }
@@ -142,7 +144,8 @@ fn every_jaas_option_is_applied_refused_or_reported() {
 
 #[test]
 fn token_can_come_from_a_file_or_the_password() {
-    let (broker, file) = (MockBroker::start(), tempfile::NamedTempFile::new().unwrap());
+    let broker = MockBroker::start();
+    let file = tempfile::NamedTempFile::new().unwrap();
     let of_file = format!("{OAUTH}\nsasl.oauthbearer.token.endpoint.url=file://{}", file.path().display());
     std::fs::write(&file, "good\n").unwrap();
     broker.check(&of_file, "");

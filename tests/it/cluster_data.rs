@@ -119,7 +119,8 @@ fn directory_with_unrelated_files_is_rejected_as_data_dir() {
 fn running_nodes_missing_from_the_state_file_are_found() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 2 --port auto").assert_success();
-    let (file, nodes) = (sandbox.clusters().join("dev/cluster.json"), sandbox.nodes());
+    let file = sandbox.clusters().join("dev/cluster.json");
+    let nodes = sandbox.nodes();
     let forget = || {
         let mut state: Value = serde_json::from_str(&fs::read_to_string(&file).unwrap()).unwrap();
         for node in state["nodes"].as_array_mut().unwrap() {
@@ -164,7 +165,8 @@ fn secrets_are_not_readable_by_other_users() {
 fn cluster_in_another_pid_namespace_is_not_reported_down() {
     let sandbox = Sandbox::new();
     let in_pid_namespace = |words: &[&str]| {
-        let (mut command, klog) = (in_mount_namespace()?, sandbox.command(words));
+        let mut command = in_mount_namespace()?;
+        let klog = sandbox.command(words);
         command.args(["--pid", "--fork", "--mount-proc"]).arg(klog.get_program()).args(words).env_remove("KLOG_CLUSTER");
         Some(CommandOutput::from_output(&command.envs(klog.get_envs().filter_map(|(name, value)| Some((name, value?)))).output().unwrap()))
     };
@@ -273,14 +275,16 @@ fn configs_removed_by_the_cluster_file_are_listed() {
 
 #[test]
 fn node_port_auto_overrides_the_cluster_port() {
-    let (sandbox, taken) = (Sandbox::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let sandbox = Sandbox::new();
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     fs::write(sandbox.path("a.yaml"), format!("port: {}\nnodes: [{{id: 1, port: auto}}]\n", taken.local_addr().unwrap().port())).unwrap();
     sandbox.cluster(&format!("up -d -f {}", sandbox.path("a.yaml").display())).assert_success();
 }
 
 #[test]
 fn address_reused_by_another_process_selects_no_cluster() {
-    let (sandbox, port) = (Sandbox::new(), crate::in_process::Port::free());
+    let sandbox = Sandbox::new();
+    let port = crate::in_process::Port::free();
     let at = port.address();
     sandbox.cluster(&format!("up -d -n 1 --port {}", at.port())).assert_success();
     sandbox.cluster("down").assert_success();

@@ -102,7 +102,8 @@ impl ThreeNodeCluster {
 
     /// Fetches all committed values. It loops because a fetch response ends at a segment boundary.
     pub fn values(&self, from: i32, name: &str) -> Vec<String> {
-        let (mut values, mut fetch_offset) = (Vec::new(), 0);
+        let mut values = Vec::new();
+        let mut fetch_offset = 0;
         loop {
             let partition = k01::RequestPartition { fetch_offset, partition_max_bytes: 1 << 20, ..k01::RequestPartition::default() };
             let topic = k01::RequestTopic { topic: name.into(), partitions: vec![partition], ..k01::RequestTopic::default() };
@@ -206,7 +207,8 @@ fn first_metadata_after_a_leader_crash_names_the_new_leader() {
     for id in [1, 2, 3] {
         cluster.wait_for_partition(id, "t", "node 1 leads", |partition| partition.leader_id == 1);
     }
-    let (mut leader, others) = (cluster.raw(1), [cluster.raw(2), cluster.raw(3)]);
+    let mut leader = cluster.raw(1);
+    let others = [cluster.raw(2), cluster.raw(3)];
     kill(Pid::from_raw(cluster.node_status(1, "pid").as_i64().unwrap().try_into().unwrap()), Signal::SIGKILL).unwrap();
     let killed_at = Instant::now();
     assert_eq!(leader.read_frame().unwrap(), None);

@@ -59,7 +59,8 @@ impl Numbers {
     }
 
     fn push(&mut self) {
-        let (value, partition) = (self.next.to_string(), Some(index(self.next % self.partitions)));
+        let value = self.next.to_string();
+        let partition = Some(index(self.next % self.partitions));
         self.writer.push(&NewRecord { value: Some(value.as_bytes()), partition, ..NewRecord::default() }, 0).unwrap();
         self.next += 1;
     }
@@ -84,8 +85,10 @@ struct Writer {
 
 impl Writer {
     fn start(brokers: &str, partitions: usize) -> Writer {
-        let (mut numbers, stop) = (Numbers::connect(brokers, partitions), Arc::new(AtomicBool::new(false)));
-        let (outcome, stopped) = (Arc::clone(&numbers.outcome), Arc::clone(&stop));
+        let mut numbers = Numbers::connect(brokers, partitions);
+        let stop = Arc::new(AtomicBool::new(false));
+        let outcome = Arc::clone(&numbers.outcome);
+        let stopped = Arc::clone(&stop);
         let thread = thread::spawn(move || {
             let mut pace = numbers.runtime.block_on(async { tokio::time::interval(Duration::from_millis(1)) });
             while !stopped.load(Ordering::Relaxed) {
@@ -132,7 +135,8 @@ fn read_until(brokers: &str, partitions: usize, count: &AtomicUsize) {
     let all: Vec<_> = (0..partitions).map(|at| (TopicPartition { topic: topic(), partition: index(at) }, Position::Earliest)).collect();
     runtime.block_on(consumer.assign(&all)).unwrap();
     let mut next: Vec<usize> = (0..partitions).collect();
-    let (mut seen, mut deadline) = (0, Instant::now() + TEST_TIMEOUT);
+    let mut seen = 0;
+    let mut deadline = Instant::now() + TEST_TIMEOUT;
     while seen < count.load(Ordering::Relaxed) {
         assert!(Instant::now() < deadline, "{seen} of {count:?} were read");
         let Some(Event::Records(fetched)) = runtime.block_on(consumer.poll(Duration::from_millis(200))).unwrap() else { continue };
@@ -173,7 +177,8 @@ fn rolling_restart_only_pauses_clients() {
     writer.wait_for_progress(300);
     let count = Arc::new(AtomicUsize::new(usize::MAX));
     let reading = {
-        let (brokers, count) = (brokers.clone(), Arc::clone(&count));
+        let brokers = brokers.clone();
+        let count = Arc::clone(&count);
         thread::spawn(move || read_until(&brokers, 6, &count))
     };
     sandbox.cluster("restart --rolling").assert_success();
@@ -232,7 +237,8 @@ fn many_partitions_fail_over_from_a_dead_node() {
     sandbox.cluster("up -d -n 3 --port auto").assert_success();
     let brokers = sandbox.brokers();
     let started = Instant::now();
-    let (count, settings) = (PARTITIONS.to_string(), "min.insync.replicas=2");
+    let count = PARTITIONS.to_string();
+    let settings = "min.insync.replicas=2";
     sandbox.klog(&["topic", "create", "-q", "t", "-p", &count, "-r", "3", "-c", settings]).assert_success();
     until("all replicas are in sync", TEST_TIMEOUT, || (sandbox.status()["under_replicated"] == 0).then_some(()));
     println!("{PARTITIONS} partitions made and in sync after {:?}", started.elapsed());

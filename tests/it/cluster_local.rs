@@ -257,7 +257,8 @@ fn rm_removes_only_cluster_files() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
     sandbox.cluster("down").assert_success();
-    let (project, cluster) = (sandbox.path("dev"), sandbox.clusters().join("dev"));
+    let project = sandbox.path("dev");
+    let cluster = sandbox.clusters().join("dev");
     fs::create_dir_all(project.join("node-1")).unwrap();
     fs::write(project.join("node-1/work"), "of a year").unwrap();
     for dir in [&project, &sandbox.clusters()] {
@@ -511,7 +512,8 @@ fn logs_follow_picks_up_new_nodes_and_a_recreated_cluster() {
 #[test]
 fn logs_follow_exits_with_a_temporary_cluster() {
     let script = "(klog cluster logs -f >$0; echo over >>$0) >/dev/null 2>&1 & until grep -q ready $0; do :; done";
-    let (sandbox, shown) = (Sandbox::new(), tempfile::NamedTempFile::new().unwrap());
+    let sandbox = Sandbox::new();
+    let shown = tempfile::NamedTempFile::new().unwrap();
     sandbox.klog(&["cluster", "run", "-n", "1", "--", "sh", "-c", script, shown.path().to_str().unwrap()]).assert_success();
     until("they end", TEST_TIMEOUT, || std::fs::read_to_string(shown.path()).unwrap().ends_with("over\n").then_some(()));
 }
@@ -581,7 +583,8 @@ fn subcommands_inside_run_use_its_cluster() {
 fn running_cluster_is_found_without_its_state_file() {
     let sandbox = Sandbox::new();
     let up = sandbox.cluster("up -d -n 1 --port auto").assert_success();
-    let (nodes, before) = (sandbox.nodes(), sandbox.status());
+    let nodes = sandbox.nodes();
+    let before = sandbox.status();
     let file = sandbox.clusters().join("dev/cluster.json");
     fs::remove_file(&file).unwrap();
     assert_eq!(sandbox.status()["nodes"][0]["pid"], before["nodes"][0]["pid"], "status finds the node too");

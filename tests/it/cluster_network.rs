@@ -96,7 +96,8 @@ impl Machines {
             return None;
         };
         assert!(switch.ip(&format!("address add {}/24 dev switch", address(OUTSIDE))) && switch.ip("link set switch up"));
-        let (dir, settings) = (tempfile::tempdir().unwrap(), settings.to_vec());
+        let dir = tempfile::tempdir().unwrap();
+        let settings = settings.to_vec();
         let mut machines = Machines { nodes: Vec::new(), networks: Vec::new(), switch, dir, settings, leader: 1, others: [2, 3] };
         for id in 1..=3 {
             let mut command = machines.switch.command("unshare");

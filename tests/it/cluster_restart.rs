@@ -165,7 +165,8 @@ fn terminal_hangup_shuts_the_cluster_down_gracefully() {
 #[test]
 fn external_data_dir_is_found_without_the_state_file() {
     let sandbox = Sandbox::new();
-    let (data, file) = (sandbox.path("data"), sandbox.clusters().join("dev/cluster.json"));
+    let data = sandbox.path("data");
+    let file = sandbox.clusters().join("dev/cluster.json");
     sandbox.cluster(&format!("up -d -n 1 --port auto --data {}", data.display())).assert_success();
     sandbox.klog(&["topic", "create", "-q", "t"]).assert_success();
     sandbox.cluster("down").assert_success();
@@ -204,7 +205,8 @@ fn node_writes_a_marker_file_while_loading_logs() {
     sandbox.cluster("down").assert_success();
     let data = sandbox.clusters().join("dev/node-1");
     // A FIFO blocks log loading until the test opens its other end.
-    let (slow, marker) = (data.join("t-0/leader-epoch-checkpoint"), data.join("klog-opening"));
+    let slow = data.join("t-0/leader-epoch-checkpoint");
+    let marker = data.join("klog-opening");
     fs::remove_file(&slow).unwrap_or_default();
     assert!(Command::new("mkfifo").arg(&slow).status().unwrap().success());
     let mut up = sandbox.command(&["cluster", "up", "-d"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();

@@ -52,7 +52,8 @@ fn every_subcommand_works_with_tls_sasl_and_acls() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn credentials_are_private_and_security_outlasts_the_state_file() {
-    let (sandbox, outsider) = (Sandbox::new(), Sandbox::new());
+    let sandbox = Sandbox::new();
+    let outsider = Sandbox::new();
     let up = sandbox.cluster("up -d -n 1 --port auto --tls --sasl SCRAM-SHA-256 --expose 127.0.0.2").assert_success();
     let file = |name: &str| sandbox.clusters().join("dev").join(name);
     for name in ["password", "ca-key.pem", "broker.pem", "java.properties", "librdkafka-exposed.properties"] {

@@ -61,7 +61,8 @@ fn services_follow_the_cluster() {
 
 #[test]
 fn a_service_that_cannot_start_rolls_the_cluster_back() {
-    let (sandbox, taken) = (Sandbox::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let sandbox = Sandbox::new();
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     up_from(&sandbox, &format!("with: registry,console:{}", taken.local_addr().unwrap().port()))
         .assert_failure(1, &["cannot start the console", "in use"]);
     assert!(sandbox.nodes().is_empty() && !sandbox.clusters().join("dev").exists());

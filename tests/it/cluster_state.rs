@@ -95,7 +95,8 @@ fn reset_and_restore_work_with_tls_sasl_and_services() {
     up_from(&sandbox, yaml).assert_success();
     let describe = || ["consume orders -e", "schema list", "user list", "acl list"].map(|words| stdout(&sandbox, words));
     let urls = || Vec::from_iter(sandbox.status()["services"].as_array().unwrap().iter().map(|service| service["url"].clone()));
-    let (seeded, first_urls) = (describe(), urls());
+    let seeded = describe();
+    let first_urls = urls();
     sandbox.produce("orders", "more\n");
     stdout(&sandbox, &format!("schema register added {}", sandbox.path("a.avsc").display()));
     stdout(&sandbox, "user delete app -y");
@@ -197,7 +198,9 @@ fn what_an_open_client_remembers_never_goes_back() {
         assert!(id > last_id && epoch > last_epoch && new_ids == ids, "{command}: {id} {epoch} {new_ids:?}");
         assert_eq!(send(producer, sequence), (ErrorCode::None, kept), "{command}: the producer continues");
         assert_eq!(end_of(last_epoch), kept, "{command}: a consumer finds where the new records start");
-        (last_id, last_epoch, sequence) = (id, epoch, sequence + 1);
+        last_id = id;
+        last_epoch = epoch;
+        sequence = sequence + 1;
     }
     sandbox.cluster("restart").assert_success();
     assert_eq!(send(producer, sequence - 1), (ErrorCode::None, 1), "a retry is still recognized");
@@ -222,7 +225,8 @@ fn a_restore_ends_transactions_and_group_memberships() {
         ..Default::default()
     };
     let joined = conn.call(0, &join);
-    let (member_id, generation_id) = (joined.member_id, joined.generation_id);
+    let member_id = joined.member_id;
+    let generation_id = joined.generation_id;
     let sync = SyncGroupRequest { group_id: "g".into(), member_id: member_id.clone(), generation_id, ..Default::default() };
     assert_eq!(conn.call(0, &sync).error_code, 0);
     let heartbeat = HeartbeatRequest { group_id: "g".into(), member_id, generation_id, ..Default::default() };

@@ -26,7 +26,8 @@ impl User {
     ///
     /// `PATH` has only the home directory, so that a real AWS CLI never runs.
     fn command(&self, line: &str) -> Command {
-        let (words, home) = (shlex::split(line).unwrap(), self.0.dir.path());
+        let words = shlex::split(line).unwrap();
+        let home = self.0.dir.path();
         let (variables, arguments) = words.split_at(words.iter().position(|word| !word.contains('=')).unwrap());
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
         command.args(arguments).current_dir(home).stdin(Stdio::null()).env_clear().env("HOME", home).env("PATH", home);
@@ -50,7 +51,8 @@ impl User {
     /// Starts a command, and returns it with its first line of output. That is empty if the command failed.
     fn spawn(&self, line: &str) -> (ConsumeProcess, String) {
         let mut child = self.command(line).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let (mut process, mut first) = (ConsumeProcess { stdout: BufReader::new(child.stdout.take().unwrap()), child }, String::new());
+        let mut process = ConsumeProcess { stdout: BufReader::new(child.stdout.take().unwrap()), child };
+        let mut first = String::new();
         process.stdout.read_line(&mut first).unwrap();
         (process, first)
     }

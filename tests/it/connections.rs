@@ -152,7 +152,8 @@ fn stay_idle(client: &mut RawConnection) {
 #[test]
 fn idle_connection_releases_its_buffers_every_time() {
     let node = Node::start();
-    let (mut client, before) = (RawConnection::connect(node.address()).unwrap(), node.private_kib());
+    let mut client = RawConnection::connect(node.address()).unwrap();
+    let before = node.private_kib();
     stay_idle(&mut client);
     client.send_bytes(&padded_request(LARGE_BYTES)).unwrap();
     assert!(client.read_frame().unwrap().is_some());
@@ -261,7 +262,8 @@ fn flooding_client_does_not_starve_others() {
 fn reason_for_closing_connections_is_logged_once() {
     let dir = tempfile::tempdir().unwrap();
     let tls = format!("ssl.keystore.location={}", crate::tls::key_store(dir.path(), "localhost"));
-    let (plain, secure) = (Node::start(), Node::start_with(&["--set", &tls]));
+    let plain = Node::start();
+    let secure = Node::start_with(&["--set", &tls]);
     let sasl = ["--set", "sasl.enabled.mechanisms=PLAIN", "--first-user", "admin"];
     let secured = Node::open_with_env(&dir.path().join("data"), &sasl, ("KLOG_NEW_PASSWORD", "a"));
     // Length, API key, version, correlation id, empty client id and no tagged fields.

@@ -140,7 +140,8 @@ async fn members_and_offsets_survive_coordinator_failover() {
                 let response = nodes.call(node, 9, &member.offset_fetch_request(&new)).await;
                 assert_eq!(response.groups[0].error_code, 0);
                 for partition in &response.groups[0].topics[0].partitions {
-                    let (index, at) = (partition.partition_index, partition.committed_offset.max(0));
+                    let index = partition.partition_index;
+                    let at = partition.committed_offset.max(0);
                     let known = committed.get(&index).copied().unwrap_or(0);
                     assert!(known <= at, "{known} was committed in partition {index}, {} is told {at}", member.id);
                     member.positions.insert(index, at);

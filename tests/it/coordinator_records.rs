@@ -17,7 +17,8 @@ use crate::support::Node;
 async fn append(data: &Path, topic: &str, records: &[(&[u8], &[u8])]) {
     let settings = ["offsets.topic.num.partitions", "transaction.state.log.num.partitions"].map(|key| (key.into(), "1".into())).into();
     let server = Server::start(ServerConfig { listen: "127.0.0.1:0".into(), data: data.into(), settings, ..<_>::default() }).await.unwrap();
-    let (node, mut batch) = (server.node(), BatchBuilder::new(BatchOptions::default()));
+    let node = server.node();
+    let mut batch = BatchBuilder::new(BatchOptions::default());
     node.create_on_demand(&[topic]).await.unwrap();
     for (key, value) in records {
         batch.append(1, Some(key), Some(value), &[]).unwrap();

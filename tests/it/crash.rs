@@ -151,7 +151,9 @@ fn acknowledged_records_survive_kill_9() {
     let data = dir.path().join("data");
     let mut node = open(&data);
     create_topic(&node, TOPIC);
-    let (mut acked, mut next_number, mut verified) = (BTreeMap::new(), 0, 0);
+    let mut acked = BTreeMap::new();
+    let mut next_number = 0;
+    let mut verified = 0;
     for at in 0..rounds {
         acked.extend(round(&mut node, &mut rng, &mut next_number));
         node = open(&data);

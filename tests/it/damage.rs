@@ -346,7 +346,8 @@ fn follower_logs_a_corrupt_batch_from_its_leader() {
 /// before `b`. Returns the stopped cluster.
 fn after_accident_of_last_leader(min_in_sync: u32, accident: impl FnOnce(&Path, &Path)) -> Sandbox {
     let sandbox = Sandbox::with_nodes(3);
-    let (dir, copy) = (sandbox.clusters().join("dev/node-1"), sandbox.path("copy"));
+    let dir = sandbox.clusters().join("dev/node-1");
+    let copy = sandbox.path("copy");
     let write = |line: &str| {
         fs::write(sandbox.path("line"), line).unwrap();
         sandbox.run(&format!("produce t -l {}", sandbox.path("line").display())).assert_success();
@@ -457,7 +458,8 @@ fn corrupt_metadata_log_is_refetched() {
 #[test]
 fn stale_single_voter_metadata_does_not_form_a_separate_cluster() {
     let sandbox = Sandbox::new();
-    let (quorum, copy) = (sandbox.clusters().join("dev/node-1/klog-quorum"), sandbox.path("copy"));
+    let quorum = sandbox.clusters().join("dev/node-1/klog-quorum");
+    let copy = sandbox.path("copy");
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
     assert!(Command::new("cp").arg("-a").args([&quorum, &copy]).status().unwrap().success());
     (0..2).for_each(|_| _ = sandbox.cluster("add").assert_success());
@@ -511,7 +513,8 @@ fn repair_of_a_corrupt_marker_removes_only_aborted_records() {
 #[test]
 fn single_segment_repair_is_rejected_if_its_lost_marker_affects_another() {
     let data = with_transactions().without_manifest();
-    let (log, at) = (fs::read(data.file(0, "log")).unwrap(), usize::try_from(data.position_of(3)).unwrap());
+    let log = fs::read(data.file(0, "log")).unwrap();
+    let at = usize::try_from(data.position_of(3)).unwrap();
     fs::write(data.file(0, "log"), &log[..at]).unwrap();
     fs::write(data.file(3, "log"), &log[at..]).unwrap();
     fs::rename(data.file(0, "txnindex"), data.file(3, "txnindex")).unwrap();
@@ -548,7 +551,8 @@ fn wrong_txn_index_entry_removes_no_records_after_an_earlier_repair() {
 #[test]
 fn interrupted_compaction_is_not_corruption() {
     let data = with_transactions().without_manifest();
-    let (log, at) = (fs::read(data.file(0, "log")).unwrap(), usize::try_from(data.position_of(2)).unwrap());
+    let log = fs::read(data.file(0, "log")).unwrap();
+    let at = usize::try_from(data.position_of(2)).unwrap();
     fs::write(data.file(0, "log"), &log[..at]).and_then(|()| fs::write(data.file(2, "log"), &log[at..])).unwrap();
     fs::copy(data.file(0, "txnindex"), data.file(2, "txnindex")).unwrap();
     ["index", "timeindex"].iter().for_each(|extension| fs::remove_file(data.file(0, extension)).unwrap());
@@ -680,7 +684,8 @@ fn startup_does_not_truncate_legacy_messages() {
 
 #[test]
 fn partition_dir_added_after_a_crash_is_not_deleted() {
-    let (theirs, data) = (DataDir::with_segments(), DataDir::after(|node| drop(ok(node, &["produce", "u"], b"1\n"))));
+    let theirs = DataDir::with_segments();
+    let data = DataDir::after(|node| drop(ok(node, &["produce", "u"], b"1\n")));
     fs::remove_file(data.path(".kafka_cleanshutdown")).unwrap();
     fs::rename(theirs.path("t-0"), data.path("t-0")).unwrap();
     data.start(&[]).wait_for_log("-stray is not a partition of this node");

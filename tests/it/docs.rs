@@ -42,7 +42,8 @@ fn subcommands_and_flags_exist() {
     let help: Value = serde_json::from_slice(&Command::new(KLOG).arg("--help-json").output().unwrap().stdout).unwrap();
     let quoted_or_comment = Regex::new(r#"'[^']*'|"[^"]*"| #.*"#).unwrap();
     let invocation = Regex::new(r"(?:^|[|&;(]|\s--\s)\s*(?:\w+=\S*\s+)*(?:klog|cargo run --) ([^|&;()<>]*)").unwrap();
-    let (mut checked, mut errors) = (0, Vec::new());
+    let mut checked = 0;
+    let mut errors = Vec::new();
     for path in manual() {
         let page = Page::read(&path);
         let inline = page.prose.split('`').skip(1).step_by(2).map(str::to_owned);
@@ -97,7 +98,8 @@ fn packaged_pages_link_only_to_packaged_files() {
 
 /// The README and every page under `docs/`.
 fn manual() -> Vec<PathBuf> {
-    let (mut pages, mut pending) = (vec![Path::new(REPO).join("README.md")], vec![Path::new(REPO).join("docs")]);
+    let mut pages = vec![Path::new(REPO).join("README.md")];
+    let mut pending = vec![Path::new(REPO).join("docs")];
     while let Some(path) = pending.pop() {
         if path.is_dir() {
             pending.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
@@ -144,7 +146,8 @@ impl Page {
     fn read(path: &Path) -> Page {
         let text = fs::read_to_string(path).unwrap();
         let mut page = Page { prose: String::new(), blocks: Vec::new() };
-        let (mut lines, mut marker) = (text.lines(), None);
+        let mut lines = text.lines();
+        let mut marker = None;
         while let Some(line) = lines.next().map(str::trim) {
             if let Some(language) = line.strip_prefix("```") {
                 let body = lines.by_ref().take_while(|line| line.trim() != "```").flat_map(|line| [line, "\n"]).collect();

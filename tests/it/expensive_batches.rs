@@ -15,8 +15,8 @@ use crate::support::{Node, TEST_TIMEOUT, until};
 
 /// Builds a zstd batch of `records_count` records with values of `value_len` bytes.
 fn compressed_batch(records_count: usize, key: Option<&[u8]>, value_len: usize) -> Bytes {
-    let (mut builder, value) =
-        (BatchBuilder::new(BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() }), vec![7; value_len]);
+    let mut builder = BatchBuilder::new(BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() });
+    let value = vec![7; value_len];
     (0..records_count).for_each(|_| _ = builder.append(1_700_000_000_000, key, Some(&value), &[]).unwrap());
     builder.finish().into()
 }
@@ -47,7 +47,8 @@ fn expensive_request_does_not_block_other_clients() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn small_batches_do_not_each_wait_for_a_large_one() {
-    let (data, mut command) = (tempfile::tempdir().unwrap(), Command::new("sh"));
+    let data = tempfile::tempdir().unwrap();
+    let mut command = Command::new("sh");
     command.args(["-c", "ulimit -d 500000 && exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_klog")]);
     let node = Node::open_with_command(command, data.path(), &[]);
     ok(&node, &["topic", "create", "t", "-p", "200"], b"");
@@ -63,8 +64,9 @@ fn small_batches_do_not_each_wait_for_a_large_one() {
 fn offloaded_validation_preserves_order() {
     let node = Node::start();
     ok(&node, &["topic", "create", "t", "-p", "2", "-c", "cleanup.policy=compact"], b"");
-    let (small, large, keyless) =
-        (compressed_batch(1, Some(b"k"), 1), compressed_batch(10, Some(b"k"), 1 << 20), compressed_batch(10, None, 1 << 20));
+    let small = compressed_batch(1, Some(b"k"), 1);
+    let large = compressed_batch(10, Some(b"k"), 1 << 20);
+    let keyless = compressed_batch(10, None, 1 << 20);
     let requests = [produce(1, &[&small, &large]), produce(0, &[&large]), produce(-1, &[&small, &keyless]), produce(1, &[&large, &small])];
     let mut raw = RawConnection::connect(node.address()).unwrap();
     raw.send_pipelined(9, &requests).unwrap();

@@ -156,7 +156,8 @@ fn full_disk_is_reported_to_operator_and_producer() {
     until("it is not ready", TEST_TIMEOUT, || (get(&http, "/readyz") == (503, "the disk is full\n".to_owned())).then_some(()));
     until("the node logs it", TEST_TIMEOUT, || node.stderr().contains("is full: writes are rejected").then_some(()));
 
-    let (input, message) = (dir.path().join("input"), dir.path().join("said"));
+    let input = dir.path().join("input");
+    let message = dir.path().join("said");
     std::fs::write(&input, "x".repeat(900_000)).unwrap();
     let mut produce = Command::new(env!("CARGO_BIN_EXE_klog"))
         .args(["produce", "-b", node.address(), "-X", "compression.type=none", TOPIC])
@@ -242,7 +243,8 @@ fn data_dir_of(node: &Node) -> PathBuf {
 fn disk_without_free_inodes_is_full() {
     let dir = tempfile::tempdir().unwrap();
     let Some((node, _)) = node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"]) else { return };
-    let (http, others) = (http_address(&node), data_dir_of(&node).join("others"));
+    let http = http_address(&node);
+    let others = data_dir_of(&node).join("others");
     std::fs::create_dir(&others).unwrap();
     (0..).map_while(|number| File::create(others.join(format!("{number}"))).ok()).for_each(drop);
     until("it is not ready", TEST_TIMEOUT / 4, || (get(&http, "/readyz").0 == 503).then_some(()));
@@ -309,7 +311,8 @@ fn failed_file_deletion_is_retried() {
     ok(&node, &["produce", TOPIC], b"x\n");
     let mut raw = RawConnection::connect(node.address()).unwrap();
     assert_eq!(readable(&mut raw, 0), 1);
-    let (pid, own) = (Pid::from_raw(node.pid().cast_signed()), getrlimit(Resource::Nofile));
+    let pid = Pid::from_raw(node.pid().cast_signed());
+    let own = getrlimit(Resource::Nofile);
     let before = prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), ..own }).unwrap();
     raw.call(4, &DeleteTopicsRequest { topic_names: vec![TOPIC.into()], timeout_ms: 30_000, ..Default::default() });
     node.wait_for_log("cannot delete log files");
@@ -342,7 +345,9 @@ fn follower_logs_its_write_error_and_catches_up_afterwards() {
 fn unwritable_data_dir_is_reported_and_fails_delete_records() {
     let node = Node::start_with(&["--http", "127.0.0.1:0", "--set", "broker.heartbeat.interval.ms=100"]);
     ok(&node, &["topic", "create", TOPIC], b"");
-    let (http, away, mut raw) = (http_address(&node), node.data().with_extension("away"), RawConnection::connect(node.address()).unwrap());
+    let http = http_address(&node);
+    let away = node.data().with_extension("away");
+    let mut raw = RawConnection::connect(node.address()).unwrap();
     assert_eq!(produce(&mut raw, 10).0, ErrorCode::None);
     std::fs::rename(node.data(), &away).unwrap();
     assert_eq!(try_delete_before(&mut raw, 1), ErrorCode::KafkaStorageError, "a restart would bring the record back");

@@ -70,7 +70,8 @@ pub fn frame_lines() -> Vec<(String, String)> {
 
 #[test]
 fn captured_frames_round_trip() {
-    let (mut lines, mut known) = (0, 0);
+    let mut lines = 0;
+    let mut known = 0;
     let mut wrong = Vec::new();
     for (name, line) in frame_lines() {
         lines += 1;

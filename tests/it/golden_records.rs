@@ -39,7 +39,8 @@ fn rebuild(batch: &BatchView<'_>) -> Vec<u8> {
 
 /// Decodes, checks and rebuilds every batch in `blob`. Returns the number of batches, and how many were uncompressed.
 fn check_blob(name: &str, blob: &[u8]) -> (usize, usize) {
-    let (mut batches, mut plain) = (0, 0);
+    let mut batches = 0;
+    let mut plain = 0;
     for batch in split_batches(blob) {
         let batch = batch.unwrap_or_else(|error| panic!("{name}: {error}"));
         batch.check_crc().unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -82,7 +83,8 @@ fn records_of(line: &str) -> Vec<Bytes> {
 
 #[test]
 fn batches_in_captured_frames_round_trip() {
-    let (mut batches, mut plain) = (0, 0);
+    let mut batches = 0;
+    let mut plain = 0;
     for key in ["k00", "k01"] {
         for (number, line) in fs::read_to_string(golden(&format!("frames/{key}.txt"))).unwrap().lines().enumerate() {
             for blob in records_of(line) {
@@ -97,7 +99,8 @@ fn batches_in_captured_frames_round_trip() {
 
 #[test]
 fn batches_in_kafka_segments_round_trip() {
-    let (mut batches, mut bytes) = (0, 0);
+    let mut batches = 0;
+    let mut bytes = 0;
     for entry in segments() {
         let blob = fs::read(&entry).unwrap();
         bytes += blob.len();
@@ -224,7 +227,8 @@ fn check_dump(segment: &str, with_data: bool) {
         position += batch.bytes().len();
     }
     let theirs = kafkas_dump(segment, with_data);
-    let (ours, theirs) = (String::from_utf8_lossy(&ours), String::from_utf8_lossy(&theirs));
+    let ours = String::from_utf8_lossy(&ours);
+    let theirs = String::from_utf8_lossy(&theirs);
     assert!(!theirs.is_empty(), "{segment}");
     for (our, their) in ours.lines().zip(theirs.lines()) {
         assert_eq!(our, their, "{segment}");

@@ -105,7 +105,8 @@ fn described(conn: &mut RawConnection) -> ResponseGroup {
 #[test]
 fn two_members_join_share_and_leave() {
     let node = Node::start();
-    let (mut one, mut two) = (connect(&node), connect(&node));
+    let mut one = connect(&node);
+    let mut two = connect(&node);
     let first = joined(&mut one, None);
     assert_eq!((first.error_code, first.generation_id, &first.leader), (0, 1, &first.member_id));
     let alone = one.call(3, &sync(1, &first.member_id, &[(&first.member_id, b"all")]));
@@ -208,8 +209,10 @@ fn offsets_are_deleted_with_their_topic() {
 #[test]
 fn offsets_of_a_topic_deleted_before_loading_are_removed() {
     let dir = tempfile::tempdir().unwrap();
-    let (data, kept) = (dir.path().join("data"), dir.path().join("kept"));
-    let (own, one) = (data.join("__consumer_offsets-0"), ["--set", "offsets.topic.num.partitions=1"]);
+    let data = dir.path().join("data");
+    let kept = dir.path().join("kept");
+    let own = data.join("__consumer_offsets-0");
+    let one = ["--set", "offsets.topic.num.partitions=1"];
     let mut node = Node::open(&data, &one);
     assert_eq!(commit(&mut connect(&node), 5, "", -1), ErrorCode::None);
     node.stop();
@@ -230,7 +233,8 @@ fn offsets_of_a_topic_deleted_before_loading_are_removed() {
 #[test]
 fn member_is_removed_when_its_session_expires() {
     let node = Node::start_with(&["--set", "group.min.session.timeout.ms=200"]);
-    let (mut one, mut two) = (connect(&node), connect(&node));
+    let mut one = connect(&node);
+    let mut two = connect(&node);
     // Use a static member, which joins in one request. On a busy machine the session could expire between two.
     let silent = one.call(7, &JoinGroupRequest { session_timeout_ms: 200, ..join("", Some("i1")) });
     assert_eq!((silent.error_code, silent.generation_id), (0, 1));
@@ -245,7 +249,8 @@ fn member_is_removed_when_its_session_expires() {
 #[test]
 fn member_that_disconnects_while_joining_is_removed() {
     let node = Node::start();
-    let (mut one, mut two) = (connect(&node), connect(&node));
+    let mut one = connect(&node);
+    let mut two = connect(&node);
     let long_timeouts = JoinGroupRequest { session_timeout_ms: 600_000, rebalance_timeout_ms: 600_000, ..join("", None) };
     let first = one.call(3, &long_timeouts);
     assert_eq!((first.error_code, first.generation_id), (0, 1));

@@ -19,7 +19,8 @@ fn node(dir: &Path, id: u8, first: &Port) -> Option<Node> {
 
 #[test]
 fn connected_nodes_keep_working_without_name_resolution() {
-    let (dir, port) = (tempfile::tempdir().unwrap(), Port::free());
+    let dir = tempfile::tempdir().unwrap();
+    let port = Port::free();
     fs::write(dir.path().join("hosts"), "127.0.0.1 first\n").unwrap();
     fs::write(dir.path().join("nsswitch"), "hosts: files\n").unwrap();
     let Some(first) = node(dir.path(), 1, &port) else { return };

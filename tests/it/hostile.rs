@@ -190,7 +190,8 @@ fn malformed_frames_cause_no_panic_or_memory_growth() {
             let threads: Vec<_> = (0..4u64)
                 .map(|at| {
                     scope.spawn({
-                        let (address, seeds) = (node.address(), &seeds);
+                        let address = node.address();
+                        let seeds = &seeds;
                         move || attack(address, seeds, frames_count / 4, seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ (at + 1))
                     })
                 })

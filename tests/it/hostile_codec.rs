@@ -94,7 +94,8 @@ fn mutated_golden_frames_allocate_within_the_decode_budget() {
             check(&name, &whole, Some(&answer.slice(..len)));
         }
         for _ in 0..20 {
-            let (mut request, mut response) = (request.clone(), response.clone());
+            let mut request = request.clone();
+            let mut response = response.clone();
             mutate(&mut request, &mut rng);
             check(&name, &request.into(), None);
             mutate(&mut response, &mut rng);

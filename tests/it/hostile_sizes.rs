@@ -148,7 +148,8 @@ fn expensive_variants(node: &Node, api: Api, version: i16, mut request: &str) ->
         for (text, is_consecutive) in texts.map(Some).chain([None]).flat_map(|text| [(text, false), (text, true)]) {
             let kib = InflatedRequest { fields, version: api.version(version), list, text, is_consecutive }.cost_kib(node, api);
             if kib > GROWTH_KIB_MAX {
-                let (list, text) = (&fields[list].name, text.map(|at| &fields[at].name));
+                let list = &fields[list].name;
+                let text = text.map(|at| &fields[at].name);
                 found.push(format!("{api:?} {version}: {kib} KiB for many {list} beside a long {text:?}"));
             }
         }

@@ -82,7 +82,8 @@ fn serve(stream: impl Read + Write, respond: &dyn Fn(Request) -> (&'static str, 
 
 /// Starts a CONNECT proxy that leads only to `server`. Returns its address, and the head of each request.
 fn proxy_to(server: &MockServer) -> (String, mpsc::Receiver<String>) {
-    let (listener, target) = (TcpListener::bind("127.0.0.1:0").unwrap(), server.url.split_once("//").unwrap().1.to_owned());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let target = server.url.split_once("//").unwrap().1.to_owned();
     let (address, (sender, heads)) = (listener.local_addr().unwrap().to_string(), mpsc::channel());
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {
@@ -158,7 +159,8 @@ fn a_retry_waits_for_retry_after() {
 
 #[test]
 fn https_follows_the_proxy_variables_of_curl() {
-    let (secure, plain) = (MockServer::start(server_tls(), |_, _| (OK, SCHEMA.to_owned())), MockServer::with_statuses(&[OK], SCHEMA));
+    let secure = MockServer::start(server_tls(), |_, _| (OK, SCHEMA.to_owned()));
+    let plain = MockServer::with_statuses(&[OK], SCHEMA);
     let ((proxy, proxied), (other, misdirected)) = (proxy_to(&secure), proxy_to(&secure));
     let get = |urls: &str, variables: &str| {
         let variables = variables.replace("GOOD", &proxy).replace("OTHER", &other);
@@ -220,7 +222,8 @@ fn registry_with_two_contexts() -> MockServer {
 
 #[test]
 fn a_schema_id_is_looked_up_and_cached_under_the_subject_of_its_topic() {
-    let (node, registry) = (Node::start(), registry_with_two_contexts());
+    let node = Node::start();
+    let registry = registry_with_two_contexts();
     for topic in ["pay", "count", "pay", "count"] {
         ok(&node, &["produce", topic], b"\0\0\0\0\x01\x02\n");
     }

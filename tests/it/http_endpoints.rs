@@ -56,7 +56,8 @@ fn methods_targets_and_oversized_heads_follow_http() {
         ("GET /healthz HTTP/1.1\r\nnot a header", 400, "\r\n\r\n"),
         (&oversized, 431, "\r\n\r\n"),
     ] {
-        let (mut stream, mut response) = (TcpStream::connect(http_address(&node)).unwrap(), String::new());
+        let mut stream = TcpStream::connect(http_address(&node)).unwrap();
+        let mut response = String::new();
         stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         stream.write_all(format!("{head}\r\nHost: localhost\r\n\r\n").as_bytes()).unwrap();
         // The connection is reset after the response if part of the request was not read.
@@ -223,7 +224,8 @@ async fn loading_coordinator_and_reassignment_do_not_skew_metrics() {
     let mut nodes = InProcessCluster::prepare(3, &["offsets.topic.num.partitions=2", "min.insync.replicas=2"], "127.0.0.1");
     nodes.http = Some("127.0.0.1:0".to_owned());
     nodes.start_prepared(1..=3).await;
-    let (brokers, address) = (nodes.server(2).address().to_string(), nodes.server(2).http_address().unwrap().to_string());
+    let brokers = nodes.server(2).address().to_string();
+    let address = nodes.server(2).http_address().unwrap().to_string();
     let klog = |words: &str| {
         assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"))
             .args(["-b", &brokers])

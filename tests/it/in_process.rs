@@ -199,7 +199,8 @@ impl InProcessCluster {
 
     /// Restarts a voter on a new internal address that only its own config contains.
     pub async fn open_on_new_address(&mut self, number: i32) {
-        let (elsewhere, known) = (Port::free(), self.voters.clone());
+        let elsewhere = Port::free();
+        let known = self.voters.clone();
         self.voters.insert(id(number), elsewhere.address().to_string());
         self.open(number).await;
         self.voters = known;

@@ -38,7 +38,8 @@ impl Pair {
     }
 
     fn arguments(&self, id: usize, configs: &str) -> Vec<String> {
-        let (own, voter) = (self.ports[id - 1].address(), self.ports[0].address());
+        let own = self.ports[id - 1].address();
+        let voter = self.ports[0].address();
         let flags = [format!("--node-id={id}"), format!("--internal-listen={own}"), format!("--peers=1@{voter}")];
         flags.into_iter().chain(configs.lines().map(|config| format!("--set={config}"))).collect()
     }
@@ -51,7 +52,8 @@ impl Pair {
 
     /// Starts node 2 and returns its warning about TLS.
     fn fail_to_join(&self, configs: &str) -> String {
-        let (log, mut command) = (self.dir.path().join("log"), Command::new(env!("CARGO_BIN_EXE_klog")));
+        let log = self.dir.path().join("log");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
         command.args(["serve", "--listen=127.0.0.1:0", "--data"]).arg(self.dir.path().join("2"));
         command.args(self.arguments(2, configs)).envs([SECRET]).stdout(Stdio::piped()).stderr(fs::File::create(&log).unwrap());
         let mut child = crate::system::KillOnDrop(command.spawn().unwrap());
@@ -74,7 +76,8 @@ impl Pair {
 #[test]
 fn a_running_cluster_moves_to_tls_one_node_at_a_time() {
     let pair = Pair::new();
-    let (mut nodes, stores) = ([1, 2].map(|id| pair.start(id, "")), pair.stores("localhost", "ca"));
+    let mut nodes = [1, 2].map(|id| pair.start(id, ""));
+    let stores = pair.stores("localhost", "ca");
     ok(&nodes[1], &["topic", "create", "t", "-p", "1", "-r", "2", "-c", "min.insync.replicas=2"], b"");
     let records = format!("{}\n", "x".repeat(300_000)) + &lines(1..=10);
     for mode in ["inter.broker.tls.mode=accept", "inter.broker.tls.mode=connect", "security.inter.broker.protocol=SSL"] {
@@ -133,9 +136,11 @@ fn the_receiving_node_authorizes_even_if_the_controller_does_not() {
     ok(&controller, &["acl", "add", "all", "--user", "ANONYMOUS", "--topic", "mine"], b"");
     ok(&controller, &["acl", "add", "create", "delete", "--user", "ANONYMOUS", "--topic", "new"], b"");
     controller.stop();
-    let (controller, strict) = (pair.start(1, ""), pair.start(2, AUTHORIZER));
+    let controller = pair.start(1, "");
+    let strict = pair.start(2, AUTHORIZER);
     let mut client = RawConnection::connect(strict.address()).unwrap();
-    let (names, denied) = (|| ["theirs", "mine"].map(String::from), ErrorCode::TopicAuthorizationFailed.code());
+    let names = || ["theirs", "mine"].map(String::from);
+    let denied = ErrorCode::TopicAuthorizationFailed.code();
     let expected = [("mine".to_owned(), 0), ("theirs".to_owned(), denied)];
 
     let topics = names().map(|name| grow::RequestTopic { name, count: 2, assignments: None }).into();

@@ -84,7 +84,8 @@ fn jaas_config_defines_plain_users_per_listener() {
     let file = sandbox.path("server.properties");
     std::fs::write(&file, settings).unwrap();
     let node = Node::start_with(&["-c", file.to_str().unwrap()]);
-    let (a, b) = (node.address(), address_in(node.ready_line(), "B"));
+    let a = node.address();
+    let b = address_in(node.ready_line(), "B");
     let as_user = |user: &str, address: &str, words: &str| {
         klog(&sandbox, address, &format!("{words} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username={user}"))
     };
@@ -157,13 +158,15 @@ fn max_connections_spans_all_listeners() {
 /// Listeners are added node by node, so some nodes temporarily lack one.
 #[tokio::test(flavor = "multi_thread")]
 async fn metadata_uses_the_listener_of_the_request() {
-    let (sandbox, mut nodes) = (Sandbox::new(), InProcessCluster::prepare(3, &[MAP], "127.0.0.1"));
+    let sandbox = Sandbox::new();
+    let mut nodes = InProcessCluster::prepare(3, &[MAP], "127.0.0.1");
     nodes.more_listeners = vec!["out"];
     nodes.start_prepared(1..=2).await;
     nodes.more_listeners.clear();
     nodes.start_prepared(3..=3).await;
     let of = |nodes: &InProcessCluster, name: &str, last: i32| (1..=last).map(|number| (number, address_of(nodes, number, name))).collect();
-    let (first, out) = (address_of(&nodes, 1, "PLAINTEXT"), address_of(&nodes, 1, "OUT"));
+    let first = address_of(&nodes, 1, "PLAINTEXT");
+    let out = address_of(&nodes, 1, "OUT");
     for requested in [&first, &address_of(&nodes, 3, "PLAINTEXT")] {
         until("all are named", TEST_TIMEOUT, || (brokers(requested) == of(&nodes, "PLAINTEXT", 3)).then_some(()));
     }
@@ -231,8 +234,10 @@ async fn isolated_node_closes_all_listeners_until_healed() {
 #[test]
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn pause_closes_the_connections_of_all_listeners() {
-    let (sandbox, port) = (Sandbox::new(), Port::free());
-    let (at, file) = (port.address().to_string(), sandbox.path("cluster.yaml"));
+    let sandbox = Sandbox::new();
+    let port = Port::free();
+    let at = port.address().to_string();
+    let file = sandbox.path("cluster.yaml");
     let second = format!("{{listeners: 'PLAINTEXT://:1,OUT://{at}', listener.security.protocol.map: 'OUT:PLAINTEXT'}}");
     std::fs::write(&file, format!("nodes: [{{id: 1}}, {{id: 2, settings: {second}}}, {{id: 3}}]")).unwrap();
     sandbox.cluster(&format!("up -d --port auto -f {}", file.display())).assert_success();

@@ -138,7 +138,8 @@ fn a_port_in_use_on_ipv6_is_busy_unless_the_cluster_has_had_it() {
     }
     let sandbox = Sandbox::new();
     let (port, holder) = port_in_use_on_ipv6();
-    let (number, address) = (port.address().port(), holder.local_addr().unwrap());
+    let number = port.address().port();
+    let address = holder.local_addr().unwrap();
     let up = format!("up -d -n 1 --port {number}");
     sandbox.cluster(&up).assert_failure(1, &[&number.to_string(), &format!("process {}", std::process::id())]);
     sandbox.cluster(&format!("up -d -n 1 --port auto --with registry:{number}")).assert_failure(2, &["is in use"]);

@@ -107,7 +107,8 @@ fn a_blocked_stderr_drops_lines_instead_of_blocking_requests() {
     command.args(["-c", "exec \"$@\" 2<>\"$0\""]).arg(&fifo).arg(env!("CARGO_BIN_EXE_klog"));
     let node = Node::open_with_command(command, &dir.path().join("data"), &["--log-level", "debug"]);
     // About 4 MB of log lines: more than the pipe and the buffers hold.
-    let (mut client, client_id) = (RawConnection::connect(node.address()).unwrap(), "\u{1}".repeat(255));
+    let mut client = RawConnection::connect(node.address()).unwrap();
+    let client_id = "\u{1}".repeat(255);
     (0..3000).for_each(|_| request_as(&mut client, &client_id));
     let (found, reported) = std::sync::mpsc::channel();
     let mut lines = BufReader::new(std::fs::File::open(fifo).unwrap()).lines();

@@ -79,7 +79,8 @@ fn many_segments_are_written_and_read() {
 fn many_segments_are_flushed_and_read_after_a_kill() {
     let data = killed();
     let node = node(data.path(), &["--set", "log.flush.offset.checkpoint.interval.ms=100"]);
-    let (checkpoint, all) = (data.path().join("recovery-point-offset-checkpoint"), format!("t 0 {}\n", SEGMENTS_COUNT - 1));
+    let checkpoint = data.path().join("recovery-point-offset-checkpoint");
+    let all = format!("t 0 {}\n", SEGMENTS_COUNT - 1);
     until("the closed ones are synced", TEST_TIMEOUT, || {
         fs::read_to_string(&checkpoint).is_ok_and(|text| text.contains(&all)).then_some(())
     });
@@ -140,7 +141,8 @@ fn many_partitions_work_alongside_many_clients() {
 
 /// Whether all socket queues on the node's port are empty.
 fn has_read_all(node: &Node) -> bool {
-    let (sockets, port) = (fs::read_to_string("/proc/net/tcp").unwrap(), format!("0100007F:{:04X} ", node.port()));
+    let sockets = fs::read_to_string("/proc/net/tcp").unwrap();
+    let port = format!("0100007F:{:04X} ", node.port());
     sockets.lines().filter(|line| line.contains(&port)).all(|line| line.split_whitespace().nth(4) == Some("00000000:00000000"))
 }
 

@@ -170,7 +170,8 @@ fn a_node_with_more_replicas_than_memory_starts_loses_nothing_and_deletes_topics
 #[test]
 fn a_trim_on_a_full_disk_survives_a_crash_however_large_the_checkpoint_is() {
     // The checkpoint of these partitions is larger than a page, so it cannot be overwritten in place.
-    let (topic, count) = ("t".repeat(200), 30);
+    let topic = "t".repeat(200);
+    let count = 30;
     let dir = tempfile::tempdir().unwrap();
     let Some(node) = Node::open_on_small_disk(&dir.path().join("data"), 8 << 20, &[]) else { return };
     ok(&node, &["topic", "create", &topic, "-p", &count.to_string()], b"");

@@ -17,7 +17,8 @@ use crate::raw::{RawConnection, padded_request};
 use crate::support::{Node, TEST_TIMEOUT, until};
 
 fn limited_node(mib: usize, arguments: &[&str]) -> (TempDir, Node) {
-    let (dir, mut command) = (tempfile::tempdir().unwrap(), Command::new("sh"));
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = Command::new("sh");
     command.args(["-c", &format!("ulimit -d {}; exec \"$0\" \"$@\"", mib << 10), env!("CARGO_BIN_EXE_klog")]);
     // Thread stacks count towards the limit.
     command.env("TOKIO_WORKER_THREADS", "2").env("KLOG_NEW_PASSWORD", "secret");

@@ -59,7 +59,8 @@ fn coordinator(conn: &mut RawConnection, group: &str) -> i32 {
 
 /// Returns a connection with a pending JoinGroup request.
 fn joining(nodes: &InProcessCluster, number: i32, group: &str) -> RawConnection {
-    let (mut conn, mut member) = (connect(nodes, number), connect(nodes, number));
+    let mut conn = connect(nodes, number);
+    let mut member = connect(nodes, number);
     let mut state = || conn.call(4, &DescribeGroupsRequest { groups: vec![group.into()], ..Default::default() }).groups.remove(0);
     until("the coordinator has loaded", TEST_TIMEOUT, || (state().error_code == 0).then_some(()));
     let join = JoinGroupRequest {

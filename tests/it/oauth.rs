@@ -135,7 +135,8 @@ fn keys_may_be_encoded_as_loosely_as_kafka_allows() {
 
 #[test]
 fn a_coordinate_may_lack_its_leading_zero() {
-    let (scheme, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+    let scheme = &ECDSA_P256_SHA256_FIXED_SIGNING;
+    let random = SystemRandom::new();
     let generate = || EcdsaKeyPair::from_pkcs8(scheme, EcdsaKeyPair::generate_pkcs8(scheme, &random).unwrap().as_ref(), &random).unwrap();
     // One key in 256 has such a coordinate.
     let key = std::iter::repeat_with(generate).find(|key| key.public_key().as_ref()[1] == 0).unwrap();
@@ -240,7 +241,8 @@ struct Provider {
 
 impl Provider {
     fn start() -> (Arc<Provider>, String) {
-        let (provider, listener) = (Arc::<Provider>::default(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let provider = Arc::<Provider>::default();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let started = (Arc::clone(&provider), format!("http://{}/jwks", listener.local_addr().unwrap()));
         thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {

@@ -70,7 +70,8 @@ fn process_of_another_user_is_not_mistaken_for_a_node() {
         return crate::support::skip("root");
     }
     let sandbox = Sandbox::new();
-    let (home, secret) = (sandbox.clusters().join("dev"), "0123456789abcdef".repeat(4));
+    let home = sandbox.clusters().join("dev");
+    let secret = "0123456789abcdef".repeat(4);
     // Fake a node with a shell that runs a script named `serve`.
     let dir = tempfile::tempdir().unwrap();
     fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).unwrap();
@@ -107,7 +108,8 @@ fn cluster_dir_that_another_user_could_have_planted_is_rejected() {
 #[test]
 fn root_leaves_no_root_owned_files_in_a_user_directory() {
     let sandbox = Sandbox::new();
-    let (partition, config) = (sandbox.path("data/t-0"), sandbox.path("config/klog"));
+    let partition = sandbox.path("data/t-0");
+    let config = sandbox.path("config/klog");
     for dir in [&partition, &config] {
         fs::create_dir_all(dir).unwrap();
         if !give_away(dir) {

@@ -121,7 +121,8 @@ fn delayed_fetch_blocks_only_later_requests_on_its_connection() {
 #[test]
 fn fetch_session_reports_new_records_in_an_idle_partition() {
     let node = Node::start();
-    let (mut raw, mut other) = (RawConnection::connect(node.address()).unwrap(), RawConnection::connect(node.address()).unwrap());
+    let mut raw = RawConnection::connect(node.address()).unwrap();
+    let mut other = RawConnection::connect(node.address()).unwrap();
     create_topic(&mut raw, "t");
     let session_id = raw.call(11, &FetchRequest { session_epoch: 0, ..fetch("t", 0, 1, 0) }).session_id;
     let mut epochs = 1..;
@@ -403,7 +404,8 @@ fn fetch_and_list_offsets_read_records_outside_the_page_cache() {
 #[test]
 fn later_batch_gets_a_retriable_error_until_the_rejected_one_is_retried() {
     let node = Node::start();
-    let (mut raw, mut other) = (RawConnection::connect(node.address()).unwrap(), RawConnection::connect(node.address()).unwrap());
+    let mut raw = RawConnection::connect(node.address()).unwrap();
+    let mut other = RawConnection::connect(node.address()).unwrap();
     let codes = |raw: &mut RawConnection, topic: &str, sequences: &[i32]| {
         let code = |base_sequence: &i32| {
             let mut builder = BatchBuilder::new(BatchOptions::default());

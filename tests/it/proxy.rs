@@ -60,18 +60,23 @@ impl ProxiedNode {
         let hooks = Arc::<Hooks>::default();
         let is_disconnected = Arc::<AtomicBool>::default();
         let mocks = Arc::<Mocks>::default();
-        let (shared, shared_mocks, disconnected, to) =
-            (Arc::clone(&hooks), Arc::clone(&mocks), Arc::clone(&is_disconnected), node.address().to_owned());
+        let shared = Arc::clone(&hooks);
+        let shared_mocks = Arc::clone(&mocks);
+        let disconnected = Arc::clone(&is_disconnected);
+        let to = node.address().to_owned();
         thread::spawn(move || {
             for client in listener.incoming() {
                 let (Ok(client), Ok(broker)) = (client, TcpStream::connect(&to)) else { continue };
-                let (mut from, mut into) = (broker.try_clone().unwrap(), client.try_clone().unwrap());
+                let mut from = broker.try_clone().unwrap();
+                let mut into = client.try_clone().unwrap();
                 thread::spawn(move || {
                     let _ = io::copy(&mut from, &mut into);
                     let _ = into.shutdown(Shutdown::Both);
                 });
-                let (hooks, mocks, is_disconnected, to) =
-                    (Arc::clone(&shared), Arc::clone(&shared_mocks), Arc::clone(&disconnected), to.clone());
+                let hooks = Arc::clone(&shared);
+                let mocks = Arc::clone(&shared_mocks);
+                let is_disconnected = Arc::clone(&disconnected);
+                let to = to.clone();
                 thread::spawn(move || {
                     let _ = forward(client, &broker, &hooks, &mocks, &is_disconnected, &to);
                     let _ = broker.shutdown(Shutdown::Both);

@@ -359,7 +359,8 @@ async fn second_process_with_the_same_node_id_is_not_mistaken_for_the_node() {
     let controller = nodes.controller().await;
     let peers = &nodes.server(controller).node().peers;
     let real = until("it is reached", TEST_TIMEOUT, || peers.incarnation(id(4)));
-    let (callers, config) = (peers.callers(), nodes.config(4, "127.0.0.1:0".into(), "127.0.0.1:0".into()));
+    let callers = peers.callers();
+    let config = nodes.config(4, "127.0.0.1:0".into(), "127.0.0.1:0".into());
     let second =
         tokio::spawn(klog::broker::Server::start(klog::broker::ServerConfig { data: config.data.with_extension("second"), ..config }));
     until("both processes have connected", TEST_TIMEOUT, || {

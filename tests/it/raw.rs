@@ -81,7 +81,8 @@ impl RawConnection {
 
     /// Encodes requests as frames. Returns the bytes and the correlation ids.
     pub fn frames<R: ApiRequest>(&mut self, version: i16, requests: &[R]) -> (Vec<u8>, Vec<i32>) {
-        let (mut bytes, mut ids) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut ids = Vec::new();
         for request in requests {
             self.correlation_id += 1;
             ids.push(self.correlation_id);

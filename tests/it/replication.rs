@@ -115,7 +115,8 @@ async fn produce(nodes: &InProcessCluster, number: i32, name: &str, acks: i16, t
 
 /// Fetches everything from a node. Returns the values and the high watermark.
 async fn consume(nodes: &InProcessCluster, number: i32, name: &str) -> (Vec<String>, i64) {
-    let (mut values, mut from) = (Vec::new(), 0);
+    let mut values = Vec::new();
+    let mut from = 0;
     loop {
         let partition = k01::RequestPartition { partition: 0, fetch_offset: from, partition_max_bytes: 1 << 20, ..Default::default() };
         let topic = k01::RequestTopic { topic: name.into(), partitions: vec![partition], ..Default::default() };
@@ -387,7 +388,8 @@ async fn leader_without_a_majority_rejects_acks_all_but_serves_reads() {
 async fn acknowledged_records_survive_their_leader() {
     let mut nodes = InProcessCluster::start(3, &NO_TIMEOUTS).await;
     create(&nodes, TOPIC, &[("min.insync.replicas", "2")]).await;
-    let (mut acked, mut killed) = (Vec::new(), None);
+    let mut acked = Vec::new();
+    let mut killed = None;
     let deadline = Instant::now() + TEST_TIMEOUT;
     for number in 0..120 {
         let value = format!("{number};");
@@ -459,7 +461,8 @@ async fn tombstone_is_retained_for_an_absent_replica() {
     let eager = [("cleanup.policy", "compact"), ("segment.ms", "1"), ("delete.retention.ms", "0"), ("min.cleanable.dirty.ratio", "0")];
     create(&nodes, TOPIC, &eager).await;
     let leader_id = leader(&nodes, TOPIC).unwrap();
-    let (away, other) = (leader_id % 3 + 1, (leader_id + 1) % 3 + 1);
+    let away = leader_id % 3 + 1;
+    let other = (leader_id + 1) % 3 + 1;
     nodes.kill(away);
     wait_for_isr(&nodes, TOPIC, &[leader_id, other]).await;
     let led = partition(nodes.server(leader_id).node(), TOPIC).unwrap();
@@ -658,7 +661,8 @@ async fn consumer_fetches_from_the_replica_in_its_rack() {
             nodes.call(leader_id, 12, &k01::FetchRequest { rack_id: rack.to_owned(), isolation_level: 1, ..fetch_at(1, 0) }).await;
         response.responses[0].partitions[0].aborted_transactions.as_ref().map_or(0, Vec::len)
     };
-    let (sandbox, address) = (Sandbox::new(), nodes.server(leader_id).address());
+    let sandbox = Sandbox::new();
+    let address = nodes.server(leader_id).address();
     std::fs::write(sandbox.path("broken"), "{\"value\":\"x\"}\nno json\n").unwrap();
     let abort = format!("produce {TOPIC} -b {address} -J --txn x --rate 10 -l {}", sandbox.path("broken").display());
     let started = std::time::Instant::now();
@@ -701,7 +705,8 @@ async fn isolated_follower_rejects_consumer_fetches() {
     let nodes = InProcessCluster::start(3, &["broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=4000"]).await;
     create(&nodes, TOPIC, &[]).await;
     wait_for_isr(&nodes, TOPIC, &[1, 2, 3]).await;
-    let (leader_id, controller) = (leader(&nodes, TOPIC).unwrap(), nodes.controller().await);
+    let leader_id = leader(&nodes, TOPIC).unwrap();
+    let controller = nodes.controller().await;
     let near = nodes.running().into_iter().find(|number| ![leader_id, controller].contains(number)).unwrap();
     let mut client = RawConnection::connect(&nodes.server(near).address().to_string()).unwrap();
     block(&nodes, near, &nodes.running().into_iter().filter(|number| *number != near).collect::<Vec<_>>());
@@ -747,7 +752,8 @@ async fn isolated_node_does_not_apply_retention() {
     let copy = partition(node, TOPIC).unwrap();
     let mut config = copy.with_log(|log| LogConfig::clone(log.config())).unwrap();
     // The flush shows that a maintenance round has finished.
-    (config.topic.retention_ms, config.topic.flush_ms) = (Some(1), Some(1));
+    config.topic.retention_ms = Some(1);
+    config.topic.flush_ms = Some(1);
     copy.configure(node.clock().tick(), &Arc::new(config));
     let offsets = || copy.with_log(|log| (log.recovery_point().get(), log.start().get())).unwrap();
     assert_eq!(until("a maintenance round has run", TEST_TIMEOUT, || Some(offsets()).filter(|offsets| offsets.0 == 1)), (1, 0));

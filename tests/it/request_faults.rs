@@ -57,7 +57,8 @@ impl Fixture {
         let mut request = ListOffsetsRequest { replica_id: -1, ..ListOffsetsRequest::default() };
         add(&mut request.topics).name = "orders".to_owned();
         let requested = add(&mut request.topics[0].partitions);
-        (requested.partition_index, requested.timestamp) = (partition, -1);
+        requested.partition_index = partition;
+        requested.timestamp = -1;
         self.connect(1).call(5, &request).topics[0].partitions[0].offset
     }
 }
@@ -102,7 +103,9 @@ fn errors_fail_only_matching_partitions_and_take_turns() {
     fixture.add("--api Produce --client-id other --disconnect");
     fixture.add("--api produce -t orders -p 1 --error not-enough-replicas --times 2");
     fixture.add("--api Produce -p 1 --error 10 --every 2 --times 1");
-    let (ok, first, second) = (ErrorCode::None, ErrorCode::NotEnoughReplicas, ErrorCode::MessageTooLarge);
+    let ok = ErrorCode::None;
+    let first = ErrorCode::NotEnoughReplicas;
+    let second = ErrorCode::MessageTooLarge;
     for expected in [first, first, ok, second, ok, ok] {
         assert_eq!(produce_errors(&mut connection, &[0, 1]), [ok, expected]);
     }
@@ -128,7 +131,8 @@ fn closing_faults_store_only_what_they_should() {
     // The second of three pipelined requests is hit. The first still gets its response, and the third is never read.
     for (action, acks, stored_count) in [("--drop-response", -1, 2), ("--disconnect", -1, 1), ("--error CORRUPT_MESSAGE", 0, 1)] {
         fixture.add(&format!("--api Produce --every 2 --times 1 {action}"));
-        let (before, mut connection) = (fixture.end_offset(0), fixture.connect(1));
+        let before = fixture.end_offset(0);
+        let mut connection = fixture.connect(1);
         connection.send_pipelined(9, &vec![produce(acks, &[0]); 3]).unwrap();
         let responses_count = std::iter::from_fn(|| connection.read_frame().unwrap()).count();
         assert_eq!((responses_count, fixture.end_offset(0) - before), (usize::from(acks != 0), stored_count), "{action}");
@@ -154,7 +158,8 @@ fn a_delay_holds_the_request_until_its_fault_is_removed() {
 #[test]
 fn a_fetch_session_reports_the_error_of_an_idle_partition() {
     let fixture = Fixture::new(1);
-    let (mut connection, mut request) = (fixture.connect(1), FetchRequest { session_epoch: 0, ..FetchRequest::default() });
+    let mut connection = fixture.connect(1);
+    let mut request = FetchRequest { session_epoch: 0, ..FetchRequest::default() };
     add(&mut request.topics).topic_id = fixture.topic_id;
     (0..2).for_each(|index| add(&mut request.topics[0].partitions).partition = index);
     let session_id = connection.call(16, &request).session_id;
@@ -179,7 +184,9 @@ fn forwarded_requests_fail_in_part_and_count_once() {
         let mut request = CreateTopicsRequest::default();
         for name in ["denied".to_owned(), format!("allowed-{node}")] {
             let topic = add(&mut request.topics);
-            (topic.name, topic.num_partitions, topic.replication_factor) = (name, 1, 1);
+            topic.name = name;
+            topic.num_partitions = 1;
+            topic.replication_factor = 1;
         }
         let response = fixture.connect(node).call(7, &request);
         let results: Vec<_> = response.topics.iter().map(|topic| (topic.name.clone(), ErrorCode::from(topic.error_code))).collect();

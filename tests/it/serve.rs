@@ -140,7 +140,8 @@ fn inconsistent_configs_are_rejected() {
 
 #[test]
 fn node_that_cannot_join_logs_why() {
-    let (dir, other) = (tempfile::tempdir().unwrap(), crate::in_process::Port::free());
+    let dir = tempfile::tempdir().unwrap();
+    let other = crate::in_process::Port::free();
     let port = other.address().to_string();
     let _first = Node::open_with_env(
         &dir.path().join("first"),
@@ -228,7 +229,9 @@ fn partitions_without_metadata_prevent_startup_and_are_kept() {
     let mut node = Node::open(&data, &[]);
     fill(&node, "first", 1);
     node.stop();
-    let (quorum, copy, away) = (data.join("klog-quorum"), dir.path().join("copy"), dir.path().join("away"));
+    let quorum = data.join("klog-quorum");
+    let copy = dir.path().join("copy");
+    let away = dir.path().join("away");
     assert!(Command::new("cp").arg("-r").args([&quorum, &copy]).status().unwrap().success());
     let mut node = Node::open(&data, &[]);
     fill(&node, "second", 3);
@@ -291,7 +294,8 @@ fn metadata_log_inconsistent_with_its_snapshot_is_rejected_without_a_panic() {
 #[test]
 fn producer_id_block_lost_from_the_metadata_is_not_reused() {
     let dir = tempfile::tempdir().unwrap();
-    let (data, log) = (dir.path().join("data"), dir.path().join("data/klog-quorum/raft.log"));
+    let data = dir.path().join("data");
+    let log = dir.path().join("data/klog-quorum/raft.log");
     let mut node = Node::open(&data, &[]);
     ok(&node, &["topic", "create", "t"], b"");
     let before = fs::read(&log).unwrap();

@@ -68,7 +68,8 @@ impl Queue {
             let partition = self.nodes.server(id).node().partitions.table().topic("dlq.g")?.partition(0)?.clone();
             partition.marks(None).ok().map(|_| partition.read_copy(Offset::ZERO, 1 << 20).unwrap().unwrap_or_default())
         };
-        let (bytes, mut letters) = (self.nodes.running().into_iter().find_map(read).unwrap(), Vec::new());
+        let bytes = self.nodes.running().into_iter().find_map(read).unwrap();
+        let mut letters = Vec::new();
         for batch in split_batches(&bytes) {
             for record in batch.unwrap().unpack(1 << 20).unwrap().records().map(Result::unwrap) {
                 let values: Vec<_> = record.headers.map(|header| String::from_utf8_lossy(header.value.unwrap())).collect();
@@ -156,7 +157,9 @@ impl Session {
     }
 
     fn acknowledgement(&mut self, acks: &[(i64, i64, i8)]) -> acknowledge::ShareAcknowledgeRequest {
-        let (group_id, member_id, share_session_epoch) = (Some("g".into()), Some(self.member.clone()), self.epochs.next().unwrap());
+        let group_id = Some("g".into());
+        let member_id = Some(self.member.clone());
+        let share_session_epoch = self.epochs.next().unwrap();
         acknowledge::ShareAcknowledgeRequest {
             group_id,
             member_id,
@@ -367,7 +370,8 @@ async fn dead_letters_copy_the_records_that_fit_into_a_created_topic() {
     let queue = Queue::start(3, &["errors.deadletterqueue.auto.create.topics.enable=true"]).await;
     queue.set("g", "errors.deadletterqueue.topic.name", "dlq.g");
     queue.set("g", "errors.deadletterqueue.copy.record.enable", "true");
-    let (mut session, mut expected) = (queue.session("a"), Vec::new());
+    let mut session = queue.session("a");
+    let mut expected = Vec::new();
     // Each value has 8,000 bytes. The limits allow all of them in one batch, one per batch, and none together with its headers.
     for (first, limit, copied) in [(0, None, Some(8_000)), (10, Some("9000"), Some(8_000)), (20, Some("8100"), None)] {
         if let Some(limit) = limit {
@@ -409,10 +413,16 @@ async fn a_transaction_marker_is_neither_lag_nor_a_dead_letter() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_request_needs_its_acls() {
-    let (topic, group, read, write, delete, describe) = (2, 3, 3, 4, 6, 8);
+    let topic = 2;
+    let group = 3;
+    let read = 3;
+    let write = 4;
+    let delete = 6;
+    let describe = 8;
     let queue = Queue::start(1, &["authorizer.class.name=StandardAuthorizer", "allow.everyone.if.no.acl.found=true"]).await;
     let allow = |resource_type, operation, user: &str| {
-        let (resource_name, principal) = (if resource_type == topic { "t" } else { "g" }.into(), format!("User:{user}"));
+        let resource_name = if resource_type == topic { "t" } else { "g" }.into();
+        let principal = format!("User:{user}");
         let acl = acls::RequestCreation {
             resource_type,
             resource_name,

@@ -331,7 +331,8 @@ fn disk_errors_remove_at_most_one_node_and_only_if_that_helps() {
 
 /// Runs `command`, which works on many partitions of a slow disk for longer than a session, and asserts that `t` keeps accepting records.
 fn check_does_not_block(cluster: &ThreeNodeCluster, command: &mut Command) {
-    let (mut working, mut to) = (command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap(), cluster.raw(1));
+    let mut working = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut to = cluster.raw(1);
     let ended = until("it has ended", TEST_TIMEOUT, || {
         assert_eq!(produce(&mut to, "t", 1, b"a"), ErrorCode::None);
         working.try_wait().unwrap()

@@ -110,7 +110,8 @@ impl Terminal {
         let child = command.env("TERM", "xterm").stdin(side()).stdout(side()).stderr(side()).spawn().unwrap();
         drop(command);
         let cells = Arc::new(Mutex::new(Screen::new()));
-        let (shown, mut output) = (Arc::clone(&cells), File::from(pty.master.try_clone().unwrap()));
+        let shown = Arc::clone(&cells);
+        let mut output = File::from(pty.master.try_clone().unwrap());
         thread::spawn(move || {
             let mut bytes = [0; 4096];
             while let Ok(read @ 1..) = output.read(&mut bytes) {

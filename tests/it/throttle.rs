@@ -66,7 +66,8 @@ async fn throttled_replica_respects_its_rate_and_does_not_slow_others() {
         let [slow, free] = ["slow", "free"].map(|speed| format!("{side}-{speed}"));
         fill(&nodes, &slow).await;
         fill(&nodes, &free).await;
-        let (rate, replicas) = (format!("{side}.replication.throttled.rate"), format!("{side}.replication.throttled.replicas"));
+        let rate = format!("{side}.replication.throttled.rate");
+        let replicas = format!("{side}.replication.throttled.replicas");
         set(&nodes, TOPIC, &slow, replicas.clone(), Some(replica)).await;
         // The first fetch may exceed the rate, and at rate 0 that debt is never repaid.
         set(&nodes, BROKER, "", rate.clone(), Some("0")).await;

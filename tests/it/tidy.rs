@@ -214,7 +214,9 @@ fn modules_named(text: &str, prefix: &str) -> Vec<String> {
 
 /// Splits a `{…}` group into its items. `group` starts after the opening brace.
 fn split_group(group: &str) -> Vec<&str> {
-    let (mut depth, mut start, mut names) = (0, 0, Vec::new());
+    let mut depth = 0;
+    let mut start = 0;
+    let mut names = Vec::new();
     for (at, c) in group.char_indices() {
         match c {
             '{' => depth += 1,
@@ -289,7 +291,8 @@ fn tidy_banned_constructs_are_absent() {
     let mut bad = Vec::new();
     for source in sources("src") {
         let in_library = source.path.starts_with("src/lib/");
-        let (is_core, may_await) = (CORES.contains(&source.module.as_str()), !in_library || ASYNC.contains(&source.module.as_str()));
+        let is_core = CORES.contains(&source.module.as_str());
+        let may_await = !in_library || ASYNC.contains(&source.module.as_str());
         if source.module != "os" {
             for pattern in ["unsafe {", "unsafe fn", "unsafe impl", "unsafe extern", "allow(unsafe_code)", "expect(unsafe_code)"] {
                 source.ban(pattern, "is allowed only in os/", &mut bad);

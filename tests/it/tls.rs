@@ -53,7 +53,8 @@ fn check_through(proxy: ServerConfig, properties: &[&str], expected: &str) {
     let acceptor = TlsAcceptor::from(Arc::new(proxy));
     runtime.spawn(async move {
         while let Ok((outside, _)) = listener.accept().await {
-            let (acceptor, inner) = (acceptor.clone(), inner.clone());
+            let acceptor = acceptor.clone();
+            let inner = inner.clone();
             tokio::spawn(async move {
                 // A failed handshake has already sent the client a TLS alert.
                 let Ok(mut outside) = acceptor.accept(outside).await else { return };
@@ -105,8 +106,8 @@ fn trusted_client_certificate_cannot_act_as_a_ca() {
     for (name, key, expected) in
         [("client", "client", ""), ("old", "localhost", ""), ("forged", "localhost", "requires a trusted client certificate")]
     {
-        let (certificate, key) =
-            (format!("ssl.certificate.location={}", pem(name)), format!("ssl.key.location={}", pem(&format!("{key}-key"))));
+        let certificate = format!("ssl.certificate.location={}", pem(name));
+        let key = format!("ssl.key.location={}", pem(&format!("{key}-key")));
         check_output(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), expected);
     }
 }
@@ -125,7 +126,8 @@ fn pem_files_may_use_windows_encodings() {
 #[test]
 fn client_presents_its_certificate() {
     let authorities = format!("ssl.ca.location={}", pem("ca"));
-    let (certificate, key) = (format!("ssl.certificate.location={}", pem("client")), format!("ssl.key.location={}", pem("client-key")));
+    let certificate = format!("ssl.certificate.location={}", pem("client"));
+    let key = format!("ssl.key.location={}", pem("client-key"));
     check("localhost", true, &[&authorities, &certificate, &key], "");
     check("localhost", true, &[&authorities], "ertificate");
     check("localhost", true, &[&authorities, &certificate], "client.pem");
@@ -190,8 +192,10 @@ fn each_failed_certificate_reload_is_logged() {
 
 #[test]
 fn ssl_scheme_in_a_broker_address_never_falls_back_to_plaintext() {
-    let (plain, home) = (Node::start(), tempfile::tempdir().unwrap());
-    let (at, authorities) = (plain.address(), format!("ssl.ca.location={}", pem("ca")));
+    let plain = Node::start();
+    let home = tempfile::tempdir().unwrap();
+    let at = plain.address();
+    let authorities = format!("ssl.ca.location={}", pem("ca"));
     let check = |words: &str, expected: &str| {
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
         command.env("XDG_CONFIG_HOME", home.path()).args(words.split(' ')).args(["-X", &authorities]);
@@ -235,7 +239,8 @@ fn client_certificate_determines_the_principal() {
     ];
     let arguments: Vec<&str> = settings.iter().flat_map(|setting| ["--set", setting]).collect();
     let node = Node::start_with(&arguments);
-    let (certificate, key) = (format!("ssl.certificate.location={}", pem("client")), format!("ssl.key.location={}", pem("client-key")));
+    let certificate = format!("ssl.certificate.location={}", pem("client"));
+    let key = format!("ssl.key.location={}", pem("client-key"));
     check_output(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "create", "t"], ""), "");
     check_output(&klog(&node, &["security.protocol=SSL"], &["topic", "create", "u"], ""), "ssl.certificate.location");
     // The trust store is reloaded when it changes. An invalid file is logged and ignored.

@@ -71,7 +71,8 @@ async fn committed(client: &Client) -> Vec<Vec<u32>> {
     let from: Vec<_> = partitions.iter().map(|tp| (tp.clone(), Position::Earliest)).collect();
     consumer.assign(&from).await.unwrap();
     let ends = consumer.end_offsets(&partitions).await.unwrap();
-    let (started, mut seen) = (Instant::now(), BTreeMap::<TopicPartition, Vec<u32>>::new());
+    let started = Instant::now();
+    let mut seen = BTreeMap::<TopicPartition, Vec<u32>>::new();
     while !ends.iter().all(|(tp, end)| consumer.position(tp).is_some_and(|position| *end <= position)) {
         assert!(started.elapsed() < TEST_TIMEOUT, "not read in time: {seen:?}");
         if let Some(Event::Records(fetched)) = consumer.poll(Duration::from_millis(100)).await.unwrap() {
@@ -112,7 +113,8 @@ async fn coordinator_failover_keeps_transactions_atomic() {
     assert_eq!(nodes.call(1, 7, &request).await.topics[0].error_code, 0);
     let client = client(&nodes).await;
 
-    let (mut known, mut number) = (BTreeMap::new(), 0);
+    let mut known = BTreeMap::new();
+    let mut number = 0;
     // The state in which the coordinator is killed.
     for state in [TxnState::Ongoing, TxnState::Prepared(TxnResult::Commit), TxnState::Complete(TxnResult::Commit)] {
         let producer = Producer::transactional(&client, ID, |_| ()).await.unwrap();

@@ -52,7 +52,8 @@ async fn write(nodes: &InProcessCluster, number: i32, producer_id: i64, base_seq
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.set_producer(ProducerStamp { id: producer_id, epoch: 0, base_sequence });
     builder.set_attributes(Attributes::default().transactional());
-    let (on, clock) = (partition(nodes, number), &nodes.server(number).node().clock);
+    let on = partition(nodes, number);
+    let clock = &nodes.server(number).node().clock;
     let (tick, now) = (clock.tick(), clock.wall());
     builder.append(now.0, None, Some(b"entry"), &[]).unwrap();
     let batch = ValidBatch::trusted(Bytes::from(builder.finish())).unwrap();

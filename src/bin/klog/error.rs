@@ -138,7 +138,8 @@ mod tests {
     #[test]
     fn batch_blocked_by_an_earlier_one_gets_no_hint() {
         let hint = |message: &str| {
-            let (subject, message) = ("t-0".to_owned(), Some(message.to_owned()));
+            let subject = "t-0".to_owned();
+            let message = Some(message.to_owned());
             classify(&ClientError::Broker { subject, code: ErrorCode::NotEnoughReplicas, message }.into()).hint
         };
         assert!(hint("1 of 2 replicas is in sync").is_some());

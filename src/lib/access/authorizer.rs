@@ -174,7 +174,8 @@ impl Authorizer {
         if self.super_users.contains(requester.user) {
             return true;
         }
-        let (mut has_acls, mut is_allowed) = (false, false);
+        let mut has_acls = false;
+        let mut is_allowed = false;
         for rule in acls.entries_for(kind, name).inspect(|_| has_acls = true).flat_map(|rules| entries_for_user(rules, requester.user)) {
             match rule.permission {
                 Permission::Deny if rule.covers(operation) && rule.applies_to(requester) => return false,
@@ -200,7 +201,8 @@ impl Authorizer {
         if wildcard.is_some_and(is_denied) {
             return false;
         }
-        let (literal, prefixed) = (acls.literal.get(&kind), acls.prefixed.get(&kind));
+        let literal = acls.literal.get(&kind);
+        let prefixed = acls.prefixed.get(&kind);
         let has_no_denied_prefix = |name: &str| !prefixed.is_some_and(|named| prefix_matches(named, name).any(is_denied));
         let is_allowed = |rules: &BTreeSet<AclEntry>| rules.iter().any(|rule| decides(rule, Permission::Allow));
         let by_literal = literal.into_iter().flatten().any(|(name, rules)| {
@@ -222,7 +224,8 @@ mod tests {
     fn check(rules: &[&str], operation: &str, kind: &str, name: &str, expected: bool) {
         let mut acls = Acls::default();
         rules.iter().for_each(|rule| acls.insert(&Acl::parse_for_test(rule)));
-        let (alice, operation) = (Requester { user: "alice", host: "10.0.0.1" }, AclOperation::of_name(operation).expect("an operation"));
+        let alice = Requester { user: "alice", host: "10.0.0.1" };
+        let operation = AclOperation::of_name(operation).expect("an operation");
         let kind = ResourceKind::of_name(kind).expect("a kind");
         assert_eq!(Authorizer::default().allows(&acls, alice, operation, kind, name), expected, "{rules:?}");
         let of_alice = Authorizer { super_users: BTreeSet::from(["alice".to_owned()]), open: false };
@@ -306,7 +309,8 @@ mod tests {
 
     #[test]
     fn resource_without_acls_is_open_if_configured() {
-        let (open, alice) = (Authorizer { open: true, ..Authorizer::default() }, Requester { user: "alice", host: "::1" });
+        let open = Authorizer { open: true, ..Authorizer::default() };
+        let alice = Requester { user: "alice", host: "::1" };
         let mut acls = Acls::default();
         let reads = |acls: &Acls, name: &str| open.allows(acls, alice, AclOperation::Read, ResourceKind::Topic, name);
         assert!(reads(&acls, "t"));

@@ -67,7 +67,8 @@ impl KeySet {
         let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
         let (header, claims) =
             signed.split_once('.').filter(|(header, _)| header.len() <= HEADER_BYTES_MAX).ok_or(TokenError::Malformed)?;
-        let (header, signature) = (json_object(header)?, decode(signature).filter(|bytes| !bytes.is_empty()).ok_or(TokenError::Malformed)?);
+        let header = json_object(header)?;
+        let signature = decode(signature).filter(|bytes| !bytes.is_empty()).ok_or(TokenError::Malformed)?;
         let algorithm = header["alg"].as_str().ok_or(TokenError::Malformed)?;
         if header.get("crit").is_some() {
             return Err(TokenError::Critical);

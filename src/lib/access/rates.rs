@@ -81,7 +81,9 @@ impl QuotaTracker {
     /// Returns the most specific quota that applies to a client, and the account that it is charged to.
     fn quota_of(&self, key: QuotaKey, who: QuotaClient<'_>) -> Option<(Account, Quota)> {
         let name = |name: &str| Some(EntityName::Name(name.to_owned()));
-        let (user, client_id, default) = (name(who.user), name(who.client_id), Some(EntityName::Default));
+        let user = name(who.user);
+        let client_id = name(who.client_id);
+        let default = Some(EntityName::Default);
         let candidates = [
             (&user, &client_id),
             (&user, &default),
@@ -158,7 +160,8 @@ impl QuotaTracker {
     /// Takes tokens from the client's bucket, and returns the milliseconds until it is no longer overdrawn.
     fn take_tokens(&mut self, now: Tick, client: QuotaClient<'_>, partitions: f64) -> u64 {
         let Some((account, quota)) = self.quota_of(QuotaKey::ControllerMutationRate, client) else { return 0 };
-        let (rate, capacity) = (quota.get() / 1000.0, quota.get() * self.windows.total_ms() as f64 / 1000.0);
+        let rate = quota.get() / 1000.0;
+        let capacity = quota.get() * self.windows.total_ms() as f64 / 1000.0;
         let usage = self.account(now, account);
         let before = usage.bucket.as_ref().map_or(capacity, |bucket| bucket.tokens + now.ms_since(bucket.updated) as f64 * rate);
         let tokens = before.min(capacity) - partitions;
@@ -173,7 +176,8 @@ impl QuotaTracker {
     }
 
     fn record(&mut self, now: Tick, account: Account, per_second: f64, amount: f64) -> u64 {
-        let (windows, span) = (self.windows, self.span_ms());
+        let windows = self.windows;
+        let span = self.span_ms();
         let usage = self.account(now, account);
         usage.expire_samples(now, windows);
         match usage.samples.back_mut() {

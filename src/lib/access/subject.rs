@@ -44,7 +44,8 @@ fn format_attribute(name: &AttributeTypeAndValue<'_>) -> Option<String> {
 /// Formats an object identifier in dotted notation. Each byte holds seven bits, and the first two arcs share one number. The crate's own
 /// formatting is wrong from 2.40 upwards.
 fn format_oid(kind: &[u8]) -> String {
-    let (mut parts, mut part) = (Vec::new(), 0_u128);
+    let mut parts = Vec::new();
+    let mut part = 0_u128;
     for byte in kind {
         part = part << 7 | u128::from(byte & 0x7f);
         if byte & 0x80 == 0 {
@@ -159,7 +160,8 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
 ///
 /// As in Kafka's `SslPrincipalMapper`, a number without a matching group is literal text.
 fn convert_replacement(java: &str, pattern: &Regex) -> Option<String> {
-    let (mut result, mut chars) = (String::new(), java.chars());
+    let mut result = String::new();
+    let mut chars = java.chars();
     while let Some(character) = chars.next() {
         let rest = chars.as_str();
         let group = match character {

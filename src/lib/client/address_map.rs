@@ -117,7 +117,8 @@ impl Entry {
     fn parse(text: &str) -> Option<Entry> {
         let (advertised, reachable) = text.split_once('=')?;
         let suffix = advertised.strip_prefix('*');
-        let (advertised, reachable) = (HostPort::parse(suffix.unwrap_or(advertised))?, HostPort::parse(reachable)?);
+        let advertised = HostPort::parse(suffix.unwrap_or(advertised))?;
+        let reachable = HostPort::parse(reachable)?;
         let has_hosts = (suffix.is_some() || !advertised.host.is_empty()) && !reachable.host.is_empty();
         has_hosts.then_some(Entry { is_wildcard: suffix.is_some(), advertised, reachable })
     }

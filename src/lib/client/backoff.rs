@@ -41,7 +41,8 @@ mod tests {
 
     /// Checks the delays of the first six retries.
     fn check(first_ms: u64, max_ms: u64, random: f64, expected_ms: [u64; 6]) {
-        let (first, max) = (Duration::from_millis(first_ms), Duration::from_millis(max_ms));
+        let first = Duration::from_millis(first_ms);
+        let max = Duration::from_millis(max_ms);
         let delays = [0, 1, 2, 3, 4, 5].map(|attempt| backoff_with(first, max, attempt, random));
         assert_eq!(delays, expected_ms.map(Duration::from_millis), "random = {random}");
     }

@@ -37,7 +37,8 @@ pub(super) fn record_response() {
 ///
 /// An attempt that is one of many concurrent requests continues until none of them has received a response for `idle_timeout`.
 pub(super) async fn extended_timeout<T>(timeout: Duration, idle_timeout: Duration, attempt: impl Future<Output = T>) -> Option<T> {
-    let (mut attempt, mut expiry) = (pin!(attempt), pin!(expiry(timeout, idle_timeout)));
+    let mut attempt = pin!(attempt);
+    let mut expiry = pin!(expiry(timeout, idle_timeout));
     poll_fn(|context| match attempt.as_mut().poll(context) {
         Poll::Ready(output) => Poll::Ready(Some(output)),
         Poll::Pending => expiry.as_mut().poll(context).map(|()| None),

@@ -282,7 +282,8 @@ pub(super) const DURATION_MAX: Duration = Duration::from_millis(u32::MAX as u64)
 impl ClientConfig {
     /// Clamps the fields to the ranges of their properties, and resolves conflicts between them.
     pub(super) fn clamped(mut self) -> ClientConfig {
-        let (producer, consumer) = (&mut self.producer, &mut self.consumer);
+        let producer = &mut self.producer;
+        let consumer = &mut self.consumer;
         // With more batches in flight than a broker remembers, a retried batch could be written twice.
         producer.in_flight_max = producer.in_flight_max.clamp(1, crate::types::limits::PRODUCER_BATCHES_KEPT);
         consumer.queued_bytes_max = consumer.queued_bytes_max.max(1);

@@ -138,7 +138,8 @@ impl Connection {
 
     /// Fetches the broker's API versions and features.
     pub(super) async fn negotiate_versions(&mut self) -> Result<(), ClientError> {
-        let (request, mut version) = (api_versions_request(), NEGOTIATION_VERSION);
+        let request = api_versions_request();
+        let mut version = NEGOTIATION_VERSION;
         loop {
             let encoded = self.encode_version(version, &request, Vec::new())?;
             let frame = self.receive_frame(self.enqueue(encoded).await?).await?;
@@ -269,7 +270,8 @@ impl Connection {
     }
 
     fn encode_version(&self, version: i16, request: &dyn AnyRequest, records: Vec<Bytes>) -> Result<Encoded, ClientError> {
-        let (api, correlation_id) = (request.api(), self.next_correlation_id.fetch_add(1, Ordering::Relaxed) & i32::MAX);
+        let api = request.api();
+        let correlation_id = self.next_correlation_id.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let written = request.write(&RequestHeader { key: api.number(), version, correlation_id, client_id: Some(self.client_id.clone()) });
         if written.has_long_text {
             // The broker would close the connection, which looks like an outage.
@@ -452,7 +454,8 @@ mod tests {
     #[tokio::test]
     async fn a_partial_response_is_progress() {
         let (connection, mut broker) = pair(1 << 10);
-        let (mut previous, mut advances) = (connection.state.last_read.get(), 0);
+        let mut previous = connection.state.last_read.get();
+        let mut advances = 0;
         broker.write_all(&(1_i32 << 20).to_be_bytes()).await.expect("is read");
         // Progress has millisecond resolution, so it takes many bytes to advance.
         for _ in 0..1 << 20 {

@@ -75,7 +75,8 @@ impl Connector {
 
     fn connect_once<'a>(&'a self, address: &'a str, config: &'a ClientConfig) -> Boxed<'a, Connection> {
         Box::pin(async move {
-            let (options, security) = (self.options(), &config.security);
+            let options = self.options();
+            let security = &config.security;
             let get_credentials = || Credentials::get(address, security, &self.credentials);
             // Commands run first, because a broker would close an unauthenticated connection while one prompts for input.
             let early = if security.login && options.supplies_credentials(security) { Some(get_credentials().await?) } else { None };
@@ -93,7 +94,8 @@ impl Connector {
     }
 
     async fn open(&self, route: Arc<Route>, config: &ClientConfig) -> Result<Connection, ClientError> {
-        let (address, diagnostics) = (route.address.as_str(), &self.options().diagnostics);
+        let address = route.address.as_str();
+        let diagnostics = &self.options().diagnostics;
         let dns_timeout = config.connect_timeout.max(DNS_TIMEOUT_MIN);
         let Ok(resolved) = timeout(dns_timeout, resolve(route.first_hop())).await else {
             diagnostics.record_connect(address, Some(ConnectFailure::DnsTimeout));
@@ -217,7 +219,9 @@ async fn race<T: Send + 'static, E: Send + 'static, F: Future<Output = Result<T,
     attempt: impl Fn(SocketAddr) -> F,
     rank: fn(&E) -> Rank,
 ) -> Result<T, Option<E>> {
-    let (mut addresses, mut attempts, mut errors) = (addresses.into_iter(), JoinSet::new(), Vec::new());
+    let mut addresses = addresses.into_iter();
+    let mut attempts = JoinSet::new();
+    let mut errors = Vec::new();
     loop {
         if let Some(address) = addresses.next() {
             attempts.spawn(attempt(address));

@@ -85,7 +85,8 @@ impl Client {
         request: &R,
         error_code: fn(&R::Response) -> i16,
     ) -> Result<(), ClientError> {
-        let (client, key) = (Client { unreachable_timeout: Duration::ZERO, ..self.clone() }, CoordinatorKey::group(group));
+        let client = Client { unreachable_timeout: Duration::ZERO, ..self.clone() };
+        let key = CoordinatorKey::group(group);
         let response = client.request(Target::Coordinator(&key), request).retry(error_code).send();
         let Ok(response) = tokio::time::timeout(LEAVE_TIMEOUT, response).await else {
             let message = format!("no response within {} s", LEAVE_TIMEOUT.as_secs());

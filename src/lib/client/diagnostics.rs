@@ -186,7 +186,8 @@ mod tests {
     #[tokio::test]
     async fn the_latest_connection_failure_is_recorded() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("binds");
-        let (address, diagnostics) = (listener.local_addr().expect("is bound").to_string(), Diagnostics::default());
+        let address = listener.local_addr().expect("is bound").to_string();
+        let diagnostics = Diagnostics::default();
         let connector = Connector::new(ConnectOptions::new(diagnostics.clone()));
         let alert = |description: AlertDescription| vec![21, 3, 3, 0, 2, 2, u8::from(description)];
         for (tls, response, expected) in [
@@ -198,7 +199,8 @@ mod tests {
             (true, alert(AlertDescription::HandshakeFailure), Some(ConnectFailure::TlsAlert)),
         ] {
             let mut config = ClientConfig::default();
-            (config.security.tls, config.security.any_certificate) = (tls, true);
+            config.security.tls = tls;
+            config.security.any_certificate = true;
             let server = async {
                 let (mut stream, _) = listener.accept().await.expect("accepts");
                 stream.read_u8().await.expect("the client sends first");
@@ -219,7 +221,8 @@ mod tests {
             Some(if api == ApiKey::SaslAuthenticate { ErrorCode::SaslAuthenticationFailed } else { ErrorCode::None })
         })
         .await;
-        let (client, diagnostics) = (broker.sasl_client(), Diagnostics::default());
+        let client = broker.sasl_client();
+        let diagnostics = Diagnostics::default();
         let address = &client.config().bootstrap_servers[0];
         assert!(Connector::new(ConnectOptions::new(diagnostics.clone())).connect(address, client.config()).await.is_err());
         assert_eq!(diagnostics.auth_failure(address), Some(AuthFailure::Credentials));

@@ -133,9 +133,12 @@ impl FakeBroker {
     }
 
     fn write_response(&self, api: ApiKey, version: i16, code: ErrorCode, input: &mut Reader, out: &mut Writer) {
-        let (v, error_code) = (api.version(version), code.code());
+        let v = api.version(version);
+        let error_code = code.code();
         let topic_id = Uuid::from_bytes([7; 16]);
-        let (node_id, host, port) = (1, self.address.ip().to_string(), self.address.port().into());
+        let node_id = 1;
+        let host = self.address.ip().to_string();
+        let port = self.address.port().into();
         match api {
             ApiKey::ApiVersions => {
                 let range = |api: &ApiKey| {

@@ -110,7 +110,8 @@ impl InternalRecord {
             let coordinator_epoch = value.and_then(ControlType::coordinator_epoch);
             return Ok(ControlType::from_key(key).map(|control| InternalRecord::Marker { control, coordinator_epoch }));
         }
-        let (key, value) = (Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice));
+        let key = Bytes::copy_from_slice(key);
+        let value = value.map(Bytes::copy_from_slice);
         match topic {
             GROUPS_TOPIC => group_record(&key, value),
             TRANSACTIONS_TOPIC => {

@@ -159,7 +159,8 @@ impl ConnectOptions {
         }
         match key {
             "sasl.mechanism" | "sasl.mechanisms" if value.trim() == MSK_IAM => {
-                (self.has_iam_mechanism, config.security.mechanism) = (true, None);
+                self.has_iam_mechanism = true;
+                config.security.mechanism = None;
             }
             "sasl.jaas.config" if value.contains(AWS_KEY_OPTION) => {
                 let expected = format!("no {AWS_KEY_OPTION}: put the keys and the role in an AWS profile, and name it in awsProfileName");

@@ -135,7 +135,8 @@ impl Client {
     /// Adds an address map to the error of an advertised address, if one may help. It cannot if TLS failed or the proxy is down.
     fn suggest_address_map(&self, error: ClientError) -> ClientError {
         let ClientError::Connect { address, source } = &error else { return error };
-        let (options, cluster) = (self.shared.connector.options(), self.cluster());
+        let options = self.shared.connector.options();
+        let cluster = self.cluster();
         let is_unreachable =
             matches!(options.diagnostics.connect_failure(address), None | Some(ConnectFailure::DnsTimeout | ConnectFailure::ProxyTarget));
         let suggestion = options.address_map.suggest(address, &cluster, &lock(&self.shared.reached));
@@ -180,7 +181,8 @@ impl ConnectionSlot {
         if let Some(wait) = state.backoff_until.and_then(|until| until.checked_duration_since(Instant::now())) {
             tokio::time::sleep(wait).await;
         }
-        let (config, started) = (&client.config, Instant::now());
+        let config = &client.config;
+        let started = Instant::now();
         match client.connector.connect(&address, config).await {
             Ok(connection) => {
                 client.record_reached(&address);
@@ -231,7 +233,9 @@ impl ConnectRace<'_> {
     }
 
     fn start_next(&mut self) -> Option<()> {
-        let (client, class, endpoint) = (self.client.clone(), self.class, self.remaining.pop_front()?);
+        let client = self.client.clone();
+        let class = self.class;
+        let endpoint = self.remaining.pop_front()?;
         self.attempts.spawn(async move { (endpoint.clone(), client.pooled_connection(endpoint, class).await) });
         Some(())
     }

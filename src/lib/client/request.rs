@@ -159,7 +159,8 @@ impl<R: ApiRequest<Response: Send> + Sync> RequestBuilder<'_, R> {
     /// For a coordinator or the controller, those are the codes which mean that it has moved or is not ready. For other targets, they are
     /// all retriable codes. A response with any other code is returned, and the caller must check it.
     pub fn retry(mut self, error_code: fn(&R::Response) -> i16) -> Self {
-        (self.options.retries, self.exchange.error_code) = (true, error_code);
+        self.options.retries = true;
+        self.exchange.error_code = error_code;
         self
     }
 
@@ -228,7 +229,8 @@ impl<'a> Call<'a> {
     }
 
     async fn send_to_any(&self) -> Result<ErrorCode, ClientError> {
-        let (mut tried, mut timeout) = (Vec::new(), None);
+        let mut tried = Vec::new();
+        let mut timeout = None;
         let mut race = ConnectRace::new(self.client, self.options.class, self.client.candidates());
         while let Some((endpoint, connected)) = race.next().await {
             let watch = ResponseWatch::start(self.client, endpoint);

@@ -44,7 +44,9 @@ impl SocksProxy {
 
     /// Runs [`SocksProxy::handshake`] on an async socket. `timeout` limits each read and write.
     pub async fn tunnel(&self, stream: TcpStream, target: &str, timeout: Duration) -> io::Result<TcpStream> {
-        let (proxy, mut stream, target) = (self.clone(), stream.into_std()?, target.to_owned());
+        let proxy = self.clone();
+        let mut stream = stream.into_std()?;
+        let target = target.to_owned();
         let handshake = move || -> io::Result<std::net::TcpStream> {
             // A socket rejects a timeout of zero.
             let timeout = Some(timeout.max(Duration::from_millis(1)));

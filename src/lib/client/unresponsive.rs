@@ -80,7 +80,9 @@ mod tests {
     #[tokio::test]
     async fn a_cancelled_request_invalidates_its_coordinator() {
         let broker = FakeBroker::start(|api, _| (api != ApiKey::EndTxn).then_some(ErrorCode::None)).await;
-        let (client, key, request) = (broker.client(|_| ()), CoordinatorKey::Transaction("t".to_owned()), EndTxnRequest::default());
+        let client = broker.client(|_| ());
+        let key = CoordinatorKey::Transaction("t".to_owned());
+        let request = EndTxnRequest::default();
         let id = client.coordinator_of(&key).await.expect("is found");
         let response = client.request(Target::Coordinator(&key), &request).retry(|response| response.error_code).send();
         assert!(tokio::time::timeout(2 * CANCELLED_AFTER_MIN, response).await.is_err());

@@ -225,7 +225,8 @@ impl Cluster {
     /// Returns [`ClusterError::DataTaken`], after stopping the other nodes, if a process that is not visible from here has locked a node's
     /// data directory. That happens if the node runs in another container.
     pub async fn stop(&mut self, ids: &[BrokerId]) -> Result<Vec<Stopped>, ClusterError> {
-        let (mut visible, mut invisible) = (Vec::new(), None);
+        let mut visible = Vec::new();
+        let mut invisible = None;
         for id in ids {
             match self.state.node(*id).ok().filter(|node| node.alive().is_none()).map(start::check_data_unlocked) {
                 Some(Err(error @ ClusterError::DataTaken { holder: None, .. })) => invisible = invisible.or(Some(error)),
@@ -492,11 +493,13 @@ mod tests {
     /// Returns a cluster whose nodes are `cat` processes.
     async fn cluster(dir: &Path, count: usize) -> (Cluster, Vec<Child>) {
         let home = Home::at(dir);
-        let (mut nodes, mut children) = (Vec::new(), Vec::new());
+        let mut nodes = Vec::new();
+        let mut children = Vec::new();
         for id in numbered(count).into_iter().map(|node| node.id) {
             let child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
             let mut node = NodeState::new(id, dir.join(format!("node-{id}")), dir.join(format!("node-{id}.log")));
-            (node.process, node.wanted) = (Process::of(child.id().cast_signed()), DesiredState::Running);
+            node.process = Process::of(child.id().cast_signed());
+            node.wanted = DesiredState::Running;
             nodes.push(node);
             children.push(child);
         }

@@ -227,7 +227,8 @@ impl BrokerConfig {
         let layers = Layers { node: &none, cluster: &none, fixed: set };
         BrokerConfig::check_together(&layers)?;
         let config = BrokerConfig::read(&layers);
-        let (low, high) = (i64::from(config.group_session_ms_min), i64::from(config.group_session_ms_max));
+        let low = i64::from(config.group_session_ms_min);
+        let high = i64::from(config.group_session_ms_max);
         if low > high {
             return Err(ConfigError::Conflict {
                 low_name: "group.min.session.timeout.ms",
@@ -385,7 +386,8 @@ fn assignor(name: &str) -> String {
 impl Default for BrokerConfig {
     /// Returns the config of a broker with no overrides.
     fn default() -> BrokerConfig {
-        let (none, fixed) = (Settings::new(), BrokerConfig::fixed(&Settings::new()));
+        let none = Settings::new();
+        let fixed = BrokerConfig::fixed(&Settings::new());
         BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed })
     }
 }
@@ -433,7 +435,8 @@ mod tests {
     }
 
     fn read(set: &[&str]) -> BrokerConfig {
-        let (none, mut fixed) = (Settings::new(), Settings::new());
+        let none = Settings::new();
+        let mut fixed = Settings::new();
         set.iter().for_each(|text| crate::config::set(&mut fixed, text).expect("a setting"));
         BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed })
     }

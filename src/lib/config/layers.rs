@@ -169,7 +169,9 @@ mod tests {
 
     /// Checks the effective value, source and synonyms of a topic key.
     fn check(name: &str, node: &[&str], cluster: &[&str], fixed: &[&str], own: &[(&str, &str)], expected: &str) {
-        let (node, cluster, fixed) = (settings(node), settings(cluster), settings(fixed));
+        let node = settings(node);
+        let cluster = settings(cluster);
+        let fixed = settings(fixed);
         let own = own.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         let layers = Layers { node: &node, cluster: &cluster, fixed: &fixed };
         let entry = layers.own_entry(key(Scope::Topic, name).expect("a topic's key"), &own);
@@ -185,7 +187,8 @@ mod tests {
         let fixed = &["log.segment.bytes=2000000"];
         check("segment.bytes", &[], &[], fixed, &[], &format!("2000000 Static [Static log.segment.bytes=2000000, {default}]"));
         let all = "DynamicBroker log.segment.bytes=4000000, DynamicDefault log.segment.bytes=3000000, Static log.segment.bytes=2000000";
-        let (node, cluster) = (&["log.segment.bytes=4000000"], &["log.segment.bytes=3000000"]);
+        let node = &["log.segment.bytes=4000000"];
+        let cluster = &["log.segment.bytes=3000000"];
         check("segment.bytes", node, cluster, fixed, &[], &format!("4000000 DynamicBroker [{all}, {default}]"));
         let own = &[("segment.bytes", "5000000")];
         check("segment.bytes", node, cluster, fixed, own, &format!("5000000 Topic [Topic segment.bytes=5000000, {all}, {default}]"));
@@ -193,7 +196,8 @@ mod tests {
 
     #[test]
     fn per_broker_min_insync_replicas_is_ignored() {
-        let (node, cluster) = (&["min.insync.replicas=1"], &["min.insync.replicas=2"]);
+        let node = &["min.insync.replicas=1"];
+        let cluster = &["min.insync.replicas=2"];
         let shown = "DynamicDefault min.insync.replicas=2, Default min.insync.replicas=1";
         check("min.insync.replicas", node, cluster, &[], &[], &format!("2 DynamicDefault [{shown}]"));
     }
@@ -218,7 +222,8 @@ mod tests {
             ("segment.jitter.ms", "log.roll.jitter.ms=-1", "0"),
             ("flush.ms", "log.flush.interval.ms=-1", "9223372036854775807"),
         ] {
-            let (none, fixed) = (Settings::new(), settings(&[fixed]));
+            let none = Settings::new();
+            let fixed = settings(&[fixed]);
             let layers = Layers { node: &none, cluster: &none, fixed: &fixed };
             assert_eq!(layers.own_entry(key(Scope::Topic, name).expect("a topic's key"), &none).value.as_deref(), Some(value));
         }

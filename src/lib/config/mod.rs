@@ -174,7 +174,8 @@ pub fn check_start(name: &str, text: &str) -> Result<(), ConfigError> {
 /// Parses and validates a static broker config of the form `key=value`, as in `--set`, and adds it to `settings`.
 pub fn set(settings: &mut Settings, text: &str) -> Result<(), ConfigError> {
     let (name, value) = text.split_once('=').ok_or_else(|| ConfigError::NoSetting { text: text.to_owned() })?;
-    let (name, value) = (name.trim(), value.trim());
+    let name = name.trim();
+    let value = value.trim();
     check_start(name, value)?;
     settings.insert(name.to_owned(), value.to_owned());
     Ok(())

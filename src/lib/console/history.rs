@@ -112,7 +112,8 @@ pub async fn sample_while_viewed(console: Arc<Console>) {
 async fn sample_partitions(console: &Console) -> Result<(), ClientError> {
     let client = console.client().await?;
     let cluster = client.metadata(Topics::All).await?;
-    let (now, admin) = (Instant::now(), topology::best_effort(client));
+    let now = Instant::now();
+    let admin = topology::best_effort(client);
     let (watermarks, dirs) =
         tokio::join!(topology::watermarks(client, &Vec::from_iter(cluster.topics.values())), admin.describe_log_dirs());
     let (dirs, _) = dirs.unwrap_or_default();
@@ -126,7 +127,8 @@ async fn sample_partitions(console: &Console) -> Result<(), ClientError> {
         *samples.broker_sizes.entry(dir.broker).or_default() += dir.partitions.iter().map(|replica| replica.bytes).sum::<i64>();
         sizes.extend(dir.partitions.iter().map(|replica| ((Some(dir.broker), &replica.tp), replica.bytes)));
     }
-    let (mut records, mut bytes) = (None, None);
+    let mut records = None;
+    let mut bytes = None;
     let add = |total: Option<f64>, rate: Option<f64>| rate.map(|rate| rate + total.unwrap_or(0.0)).or(total);
     for topic in cluster.topics.values() {
         for partition in &topic.partitions {
@@ -167,7 +169,8 @@ mod tests {
 
     #[test]
     fn rates_span_missing_readings_and_ignore_decreases() {
-        let (start, mut counter) = (Instant::now(), Counter::default());
+        let start = Instant::now();
+        let mut counter = Counter::default();
         for (second, value, rate) in [
             (0, Some(100), None),
             (2, Some(120), Some(10.0)),

@@ -78,8 +78,12 @@ impl ConsoleServer {
         // Whatever a profile sets, browsing must not create topics or act as a group.
         config.client.allow_auto_create = false;
         let consumer = &mut config.client.consumer;
-        (consumer.group_id, consumer.auto_commit, consumer.offset_reset) = (None, false, OffsetReset::Earliest);
-        (consumer.partition_bytes_max, consumer.fetch_bytes_max, consumer.queued_bytes_max) = (512 << 10, 2 << 20, 4 << 20);
+        consumer.group_id = None;
+        consumer.auto_commit = false;
+        consumer.offset_reset = OffsetReset::Earliest;
+        consumer.partition_bytes_max = 512 << 10;
+        consumer.fetch_bytes_max = 2 << 20;
+        consumer.queued_bytes_max = 4 << 20;
         crate::os::keep_heaps_small();
 
         let address = listener.address();
@@ -136,7 +140,8 @@ impl Console {
 
     /// Connects a client for one scan or change. Its requests cannot delay pages, and they end when it is dropped.
     fn dedicated_client(&self) -> BoxFuture<'static, Result<Client, ClientError>> {
-        let (config, options) = (self.operation_config(), self.config.options.clone());
+        let config = self.operation_config();
+        let options = self.config.options.clone();
         Box::pin(async move { Client::connect_with(config, &options).await })
     }
 

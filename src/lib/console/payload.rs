@@ -119,7 +119,8 @@ pub fn indented(text: &str) -> String {
 fn json_spans(text: &str) -> Vec<(&'static str, String)> {
     let newline = |depth: usize| format!("\n{}", "  ".repeat(depth.min(INDENT_LEVELS_MAX)));
     let mut tokens = tokens(text.as_bytes()).filter(|token| !token.trim_ascii().is_empty()).map(String::from_utf8_lossy).peekable();
-    let (mut spans, mut depth) = (Vec::new(), 0);
+    let mut spans = Vec::new();
+    let mut depth = 0;
     while let Some(token) = tokens.next() {
         spans.push(match &*token {
             "{" | "[" => match tokens.next_if(|next| next == "}" || next == "]") {

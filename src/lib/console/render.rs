@@ -130,7 +130,8 @@ pub fn compact(number: f64) -> String {
 fn scaled(mut number: f64, units: [&str; 5]) -> String {
     let mut unit = 0;
     while number >= 999.5 && unit + 1 < units.len() {
-        (number, unit) = (number / 1000.0, unit + 1);
+        number = number / 1000.0;
+        unit = unit + 1;
     }
     let decimals = usize::from(number < 100.0);
     format!("{}{}", format!("{number:.decimals$}").trim_end_matches(".0"), units[unit])

@@ -16,7 +16,8 @@ const ROWS_PER_PAGE: usize = 100;
 pub fn page_of(request: &PageRequest, total: usize) -> Result<(Range<usize>, Value)> {
     let pages = total.div_ceil(ROWS_PER_PAGE).max(1);
     let page = request.number("page")?.unwrap_or(1).clamp(1, pages);
-    let (start, end) = ((page - 1) * ROWS_PER_PAGE, total.min(page * ROWS_PER_PAGE));
+    let start = (page - 1) * ROWS_PER_PAGE;
+    let end = total.min(page * ROWS_PER_PAGE);
     Ok((start..end, json!({ "page": page, "pages": pages, "first": start + 1, "last": end, "total": total })))
 }
 
@@ -36,10 +37,12 @@ pub fn arrange(request: &PageRequest, rows: Vec<Value>, total: usize) -> Result<
 
 /// Sorts by the field that the `sort` parameter names, in descending order after a `-`. Unknown values come last in either order.
 pub fn sorted(request: &PageRequest, mut rows: Vec<Value>) -> Vec<Value> {
-    let (field, is_descending) = (request.text("sort").trim_start_matches('-'), request.text("sort").starts_with('-'));
+    let field = request.text("sort").trim_start_matches('-');
+    let is_descending = request.text("sort").starts_with('-');
     if !field.is_empty() {
         rows.sort_by(|one, other| {
-            let (one, other) = (&one[field], &other[field]);
+            let one = &one[field];
+            let other = &other[field];
             one.is_null().cmp(&other.is_null()).then_with(|| if is_descending { compare(other, one) } else { compare(one, other) })
         });
     }

@@ -145,7 +145,8 @@ pub(super) fn credentials(
     records: &mut Vec<Record>,
 ) -> Vec<(String, Result<(), CredentialError>)> {
     let mut results: Vec<(String, Result<(), CredentialError>)> = Vec::new();
-    let (mut seen, mut accepted) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut accepted = Vec::new();
     let mut index_by_user: BTreeMap<&String, usize> = BTreeMap::new();
     for change in changes {
         let checked = check(image, change, is_sent_again).and_then(|record| match seen.insert((&change.user, change.mechanism)) {
@@ -215,7 +216,8 @@ pub(super) fn delete_acls(
     filters: &[AclFilter],
     records: &mut Vec<Record>,
 ) -> Vec<Result<Vec<Acl>, ControllerError>> {
-    let (mut deleted, mut reported_count) = (BTreeSet::new(), 0);
+    let mut deleted = BTreeSet::new();
+    let mut reported_count = 0;
     let one = |filter| {
         if reported_count > deleted.len() + ACLS_REPEATED_MAX {
             return Err(ControllerError::TooManyMatches);

@@ -168,7 +168,8 @@ mod tests {
 
     #[test]
     fn a_snapshot_keeps_the_annotations_and_only_the_latest_deletions() {
-        let (mut image, broker) = (ClusterImage::default(), BrokerId::new(4).expect("an id"));
+        let mut image = ClusterImage::default();
+        let broker = BrokerId::new(4).expect("an id");
         let id_of = |number: usize| TopicId::from_bytes((number as u128).to_be_bytes());
         for number in 0..DELETED_TOPICS_MAX + 2 {
             image.apply(&Record::Topic { name: TopicName::new("t").expect("a name"), id: id_of(number) });

@@ -119,7 +119,9 @@ mod tests {
 
     /// Applies a command, and returns which of its items were rejected for lack of memory.
     fn run(image: &mut ClusterImage, command: Command) -> Vec<bool> {
-        let (config, fixed, mut last_id) = (BrokerConfig::default(), Settings::new(), image.topics().len() as u8);
+        let config = BrokerConfig::default();
+        let fixed = Settings::new();
+        let mut last_id = image.topics().len() as u8;
         let mut new_id = || {
             last_id += 1;
             Uuid::from_random([last_id; 16])

@@ -26,8 +26,11 @@ impl NewTopic {
                 (config.transactions_topic_partitions, config.transactions_topic_replication, config.transactions_topic_segment_bytes)
             }
             _ => {
-                let (partitions, replication) = (None, Replication::Default);
-                let (name, assignments, settings) = (name.to_owned(), Vec::new(), Vec::new());
+                let partitions = None;
+                let replication = Replication::Default;
+                let name = name.to_owned();
+                let assignments = Vec::new();
+                let settings = Vec::new();
                 return NewTopic { name, partitions, replication, assignments, settings, sending: None };
             }
         };
@@ -59,7 +62,9 @@ pub(super) fn topics(
     records: &mut Vec<Record>,
 ) -> Vec<(String, Result<Created, ControllerError>)> {
     let requested = topics.iter().fold(0usize, |sum, topic| sum.saturating_add(requested_partitions(topic, cx.config)));
-    let (mut placement, mut capacity, by_metric_name) = (image.placement(), Capacity::of(image), TopicsByMetricName::new());
+    let mut placement = image.placement();
+    let mut capacity = Capacity::of(image);
+    let by_metric_name = TopicsByMetricName::new();
     let spelling = |name: &str| (name.to_ascii_lowercase(), name.to_owned());
     let mut spellings: Option<BTreeMap<_, _>> =
         cx.folds_case.then(|| image.topics().map(|topic| spelling(topic.name.as_str())).collect_map());
@@ -287,7 +292,8 @@ pub(super) fn partitions(
     topics: &[NewPartitions],
     records: &mut Vec<Record>,
 ) -> Vec<(String, Result<PartitionsAdded, ControllerError>)> {
-    let (mut placement, mut capacity) = (image.placement(), Capacity::of(image));
+    let mut placement = image.placement();
+    let mut capacity = Capacity::of(image);
     let mut added_count = 0;
     reject_duplicates(topics, |topic| topic.topic.clone(), |topic| format!("Topic '{}'", topic.topic))
         .into_iter()

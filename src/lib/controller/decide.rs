@@ -204,7 +204,8 @@ pub(super) fn reject_duplicates<T, K: Ord + Clone>(
     key: impl Fn(&T) -> K,
     describe: impl Fn(&T) -> String,
 ) -> Vec<(K, Result<&T, ControllerError>)> {
-    let (mut seen, mut duplicates) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut duplicates = BTreeSet::new();
     for item in requested {
         if !seen.insert(key(item)) {
             duplicates.insert(key(item));

@@ -47,7 +47,9 @@ impl Broker {
     /// Returns an active broker without addresses.
     #[cfg(test)]
     pub(crate) fn for_test(id: BrokerId, epoch: BrokerEpoch) -> Broker {
-        let (incarnation, fenced, in_controlled_shutdown) = (Uuid::ZERO, false, false);
+        let incarnation = Uuid::ZERO;
+        let fenced = false;
+        let in_controlled_shutdown = false;
         Broker {
             id,
             epoch,

@@ -136,7 +136,8 @@ impl Run {
             }
             30 => _ = self.decide(&Command::ElectLeaders { election: Election::Unclean, partitions: None }),
             _ => {
-                let (topic, count) = (TOPICS[usize::from(step.partition) % TOPICS.len()], 2 + i32::from(step.choice % 2));
+                let topic = TOPICS[usize::from(step.partition) % TOPICS.len()];
+                let count = 2 + i32::from(step.choice % 2);
                 let topics = vec![NewPartitions { topic: topic.to_owned(), count, assignments: None }];
                 self.decide(&Command::CreatePartitions { topics, validate_only: false });
             }
@@ -187,7 +188,9 @@ impl Run {
             ids += 1;
             Uuid::from_bytes((u128::from(ids) << 64).to_be_bytes())
         };
-        let (config, fixed, next_index) = (&self.config, &self.fixed, self.next_index);
+        let config = &self.config;
+        let fixed = &self.fixed;
+        let next_index = self.next_index;
         let mut cx = DecisionContext { config, fixed, next_index, new_id: &mut new_id, coming_count: 0, folds_case: false };
         let mut contacts = Contacts::assumed(&self.image);
         contacts.0.retain(|id, _| self.unreachable & (1 << id.get()) == 0);
@@ -329,7 +332,8 @@ fn a_change_of_one_partition_copies_no_other() {
     run.decide(&Command::CreateTopics { topics: vec![topic], validate_only: false });
     let before = run.image.clone();
     run.decide(&Command::FenceBroker(run.broker_ref(id(0), false)));
-    let (old, new) = (before.topic("many").expect("is there"), run.image.topic("many").expect("is there"));
+    let old = before.topic("many").expect("is there");
+    let new = run.image.topic("many").expect("is there");
     let held = old.partitions.iter().filter(|partition| partition.replicas.contains(&id(0))).count();
     let copied = old.partitions.iter().zip(&new.partitions).filter(|(old, new)| !std::sync::Arc::ptr_eq(old, new)).count();
     assert_eq!(copied, held);

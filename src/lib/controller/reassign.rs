@@ -27,7 +27,8 @@ pub(super) fn partitions(
 ) -> Vec<((String, i32), Result<Reassigned, ControllerError>)> {
     let elector = Elector::new(image, cx);
     let placement = image.placement();
-    let (mut capacity, mut seen) = (Capacity::of(image), BTreeSet::new());
+    let mut capacity = Capacity::of(image);
+    let mut seen = BTreeSet::new();
     let mut reassign_one = |row: &Reassignment| {
         let unknown = || ControllerError::UnknownPartition { topic: row.topic.clone(), partition: row.partition };
         let topic = image.topic(&row.topic).ok_or_else(unknown)?;

@@ -395,9 +395,11 @@ fn acl_body(Acl { kind, name, pattern, rule }: &Acl, exists: bool) -> AclBody {
 fn acl(body: AclBody) -> Result<Record, RecordError> {
     let unknown = RecordError::OutOfRange { what: "ACL field" };
     let rule = || {
-        let (operation, permission) = (AclOperation::of_number(body.operation)?, Permission::of_number(body.permission)?);
+        let operation = AclOperation::of_number(body.operation)?;
+        let permission = Permission::of_number(body.permission)?;
         let rule = AclEntry { principal: body.principal, host: body.host, operation, permission };
-        let (kind, pattern) = (ResourceKind::of_number(body.kind)?, PatternType::of_number(body.pattern)?);
+        let kind = ResourceKind::of_number(body.kind)?;
+        let pattern = PatternType::of_number(body.pattern)?;
         Some(Acl { kind, name: body.name, pattern, rule })
     };
     Ok(Record::Acl { acl: rule().ok_or(unknown)?, is_there: body.is_there })

@@ -89,7 +89,8 @@ impl Harness {
         };
         // `broker` is shorthand for `register` followed by `unfence`.
         let steps = if words[0] == "broker" { vec!["register", "unfence"] } else { vec![words[0]] };
-        let (mut replies, mut recorded) = (String::new(), String::new());
+        let mut replies = String::new();
+        let mut recorded = String::new();
         for name in steps {
             words[0] = name;
             let decision = self.decide(&words, validate_only, &config, &settings);
@@ -188,7 +189,8 @@ fn format_ids(ids: &[BrokerId]) -> String {
 /// Formats a partition. `epoch 1/2` means leader epoch 1 and partition epoch 2.
 fn format_partition(partition: &Partition) -> String {
     let leader = partition.leader.map_or("nobody".to_owned(), |id| id.to_string());
-    let (replicas, isr) = (format_ids(&partition.replicas), format_ids(&partition.isr));
+    let replicas = format_ids(&partition.replicas);
+    let isr = format_ids(&partition.isr);
     let mut out = format!("replicas {replicas} isr {isr} leader {leader} epoch {}/{}", partition.leader_epoch, partition.partition_epoch);
     let new_partitions = [
         ("elr", &partition.elr),

@@ -88,7 +88,8 @@ layouts! { |request, response, walk|
         }
     };
     k78_share_fetch::ShareFetchRequest: GROUP | PARTITIONS => {
-        let (group, member) = (request.group_id.as_deref().unwrap_or_default(), request.member_id.as_deref().unwrap_or_default());
+        let group = request.group_id.as_deref().unwrap_or_default();
+        let member = request.member_id.as_deref().unwrap_or_default();
         let mut all = if request.share_session_epoch > 0 { walk.node.share_session(group, member) } else { Vec::new() };
         all.retain(|(id, index)| !request.forgotten_topics_data.iter().any(|it| it.topic_id == *id && it.partitions.contains(index)));
         for topic in &request.topics {
@@ -231,7 +232,8 @@ layouts! { |request, response, walk|
                     if let Some(code) = walk.topic(&name, Uuid::ZERO).visit(None)
                         && let Some(result) = response.topics.iter_mut().find(|it| it.name.as_ref() == Some(&name))
                     {
-                        (result.error_code, result.partitions) = (code, Vec::new());
+                        result.error_code = code;
+                        result.partitions = Vec::new();
                     }
                 },
             }
@@ -244,7 +246,8 @@ layouts! { |request, response, walk|
             if let Some(code) = walk.topic(&name, Uuid::ZERO).visit(None)
                 && let Some(result) = response.topics.iter_mut().find(|it| it.name.as_ref() == Some(&name))
             {
-                (result.error_code, result.partitions) = (code, Vec::new());
+                result.error_code = code;
+                result.partitions = Vec::new();
             }
         }
     };
@@ -265,7 +268,8 @@ layouts! { |request, response, walk|
     } else {
         enter_coordinator(walk, request.key_type, &request.key);
         if walk.fail(&mut response.error_code) {
-            (response.node_id, response.port) = (-1, -1);
+            response.node_id = -1;
+            response.port = -1;
         }
     };
     k15_describe_groups::DescribeGroupsRequest: GROUP =>
@@ -289,7 +293,8 @@ layouts! { |request, response, walk|
     k51_alter_user_scram_credentials::AlterUserScramCredentialsRequest: NOTHING => if let Some(code) = walk.visit(None) {
         for user in request.deletions.iter().map(|it| &it.name).chain(request.upsertions.iter().map(|it| &it.name)) {
             let result = find_or_add(&mut response.results, |it| it.user == *user);
-            (result.user, result.error_code) = (user.clone(), code);
+            result.user = user.clone();
+            result.error_code = code;
         }
     };
 

@@ -30,7 +30,8 @@ pub struct StoredFault {
 impl StoredFault {
     /// Reads a fault and its current count.
     pub(crate) fn read(dir: &Path, id: u64) -> io::Result<StoredFault> {
-        let (path, mut line) = (path_of(dir, id), String::new());
+        let path = path_of(dir, id);
+        let mut line = String::new();
         let file = File::open(&path)?;
         let definition_len = BufReader::new(&file).read_line(&mut line)? as u64;
         let (is_declared, spec): (bool, FaultSpec) = serde_json::from_str(&line)?;

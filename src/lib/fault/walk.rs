@@ -167,7 +167,8 @@ impl<'a> Walk<'a> {
     /// Enters a topic that is identified by its name or, if that is not zero, by its id.
     pub(super) fn topic(&mut self, name: &str, id: Uuid) -> &mut Self {
         let name = if id == Uuid::ZERO { name.into() } else { self.node.topic_name(id).unwrap_or_else(|| id.to_string().into()) };
-        (self.scope.topic, self.scope.topic_id) = (Some(name), id);
+        self.scope.topic = Some(name);
+        self.scope.topic_id = id;
         self
     }
 
@@ -200,7 +201,8 @@ impl<'a> Walk<'a> {
     /// Visits the error field of a request or group whose topics have error fields too. It gets the errors for which `is_top_level` is
     /// true, or any error if there are no topics. Returns whether it failed.
     pub(super) fn fail_above(&mut self, field: &mut i16, has_topics: bool, is_top_level: fn(ErrorCode) -> bool) -> bool {
-        (self.scope.topic, self.scope.topic_id) = (None, Uuid::ZERO);
+        self.scope.topic = None;
+        self.scope.topic_id = Uuid::ZERO;
         if !has_topics {
             return self.fail(field);
         }

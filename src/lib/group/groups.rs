@@ -83,7 +83,8 @@ impl Groups {
     /// Replays a record that is part of a producer's transaction.
     pub fn replay_in_transaction(&mut self, producer_id: i64, record: Record) {
         let append = self.appends.next();
-        let (id, records) = (record.group().clone(), [record]);
+        let id = record.group().clone();
+        let records = [record];
         self.in_transactions.entry(producer_id).or_default().insert(id.clone());
         let group = self.entry(id);
         group.stage(producer_id, append, &records);
@@ -366,7 +367,8 @@ impl Groups {
         let (groups, mut cx) = self.split(now, out);
         let mut ids_by_name: BTreeMap<&TopicName, Vec<TopicId>> = BTreeMap::new();
         topics.iter().for_each(|(topic, id)| ids_by_name.entry(topic).or_default().push(*id));
-        let (in_flight, mut records) = (cx.appends.offsets(), Vec::new());
+        let in_flight = cx.appends.offsets();
+        let mut records = Vec::new();
         for group in groups.values() {
             let held: BTreeSet<&TopicName> = group.offsets.topics().map(|(topic, _)| topic).collect();
             for (topic, id) in held.into_iter().filter_map(|topic| Some(iter::repeat(topic).zip(ids_by_name.get(topic)?))).flatten() {
@@ -388,7 +390,8 @@ impl Groups {
 
     fn expire_offsets(&mut self, now: Now, out: &mut Vec<Effect>) {
         let (groups, mut cx) = self.split(now, out);
-        let (in_flight, mut records) = (cx.appends.groups(), Vec::new());
+        let in_flight = cx.appends.groups();
+        let mut records = Vec::new();
         for group in groups.values_mut() {
             // Leave a group with in-flight records for the next check, because they may be newer than its state here.
             if !in_flight.contains(&group.id) {

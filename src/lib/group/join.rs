@@ -93,7 +93,8 @@ impl Group {
                 let session = u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
                 let after = |ms_max| cx.now.tick.plus_ms(session.min(ms_max));
                 // The id stays valid until `expires_at`, but holds up a rebalance only until `awaited_until`.
-                let (expires_at, awaited_until) = (after(MEMBER_ID_PROMISED_MS_MAX), after(MEMBER_ID_AWAITED_MS_MAX));
+                let expires_at = after(MEMBER_ID_PROMISED_MS_MAX);
+                let awaited_until = after(MEMBER_ID_AWAITED_MS_MAX);
                 let mut pending = PendingMember { expires_at, timer: None };
                 cx.timers.arm(&self.id, Timer::Member(id.clone()), &mut pending.timer, awaited_until);
                 self.pending_members.insert(id.clone(), pending);

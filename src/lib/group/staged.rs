@@ -76,7 +76,8 @@ impl StagedOffsets {
 
     /// Removes and returns the offsets that a producer staged before its marker. Also returns whether it has staged any after it.
     fn take(&mut self, producer_id: i64, marker: AppendId) -> (Vec<(TopicPartition, AppendId, Committed)>, bool) {
-        let (mut taken, mut more) = (Vec::new(), false);
+        let mut taken = Vec::new();
+        let mut more = false;
         self.waiting.retain(|at, waiting| {
             for ended in waiting.extract_if(.., |waiting| waiting.producer_id == producer_id && waiting.append < marker) {
                 taken.push((at.clone(), ended.append, ended.committed));

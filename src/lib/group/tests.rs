@@ -22,7 +22,8 @@ impl Harness {
     /// Sends a request and returns its reply, or `None` if it is parked.
     fn step(&mut self, event: impl FnOnce(Ticket) -> Event) -> Option<Reply> {
         self.ticket += 1;
-        let (requested, mut result) = (self.ticket, None);
+        let requested = self.ticket;
+        let mut result = None;
         let mut events = vec![event(requested)];
         while let Some(event) = events.pop() {
             let is_delete = matches!(event, Event::Delete(..));

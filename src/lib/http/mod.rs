@@ -69,7 +69,9 @@ pub fn is_local_host(headers: &HeaderMap) -> bool {
 }
 
 async fn serve_within(limits: Limits, mut listener: Acceptor, tls: Option<ServerTls>, router: Router, stop: impl Future<Output = ()>) {
-    let (close, mut connections, mut stop) = (watch::Sender::new(()), JoinSet::new(), pin!(stop));
+    let close = watch::Sender::new(());
+    let mut connections = JoinSet::new();
+    let mut stop = pin!(stop);
     loop {
         let accepted = tokio::select! {
             () = &mut stop => break,
@@ -148,9 +150,11 @@ mod tests {
 
     #[tokio::test]
     async fn stalled_clients_time_out_and_free_their_connection() {
-        let (short, started) = (Duration::from_millis(100), std::time::Instant::now());
+        let short = Duration::from_millis(100);
+        let started = std::time::Instant::now();
         let address = echo_server(Limits { connections_max: 1, head_timeout: short, handler_timeout: short, ..LIMITS }, pending()).await;
-        let (silent, without_body) = (send(address, "").await, send(address, REQUEST).await);
+        let silent = send(address, "").await;
+        let without_body = send(address, REQUEST).await;
         assert!(rest(without_body).await.contains(" 503 "));
         assert!(started.elapsed() >= 2 * short, "the second connection did not wait for the first");
         assert_eq!(rest(silent).await, "");
@@ -160,7 +164,8 @@ mod tests {
     async fn a_stop_closes_idle_connections_and_finishes_requests() {
         let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
         let address = echo_server(Limits { drain_timeout: Duration::from_secs(60), ..LIMITS }, async { stopped.await.unwrap() }).await;
-        let (idle, mut busy) = (send(address, "").await, send(address, REQUEST).await);
+        let idle = send(address, "").await;
+        let mut busy = send(address, REQUEST).await;
         // "100 Continue" shows that the handler has started.
         busy.read_u8().await.unwrap();
         stop.send(()).unwrap();

@@ -70,7 +70,8 @@ impl Transactions {
             }
             return;
         }
-        let (first, mut control) = (self.open.remove(&producer_id), None);
+        let first = self.open.remove(&producer_id);
+        let mut control = None;
         // The caller reports unreadable records.
         let _ = batch.records(|_, _, record| {
             control = record.key.and_then(ControlType::from_key);
@@ -85,7 +86,8 @@ impl Transactions {
     /// Compares the scanned segment with the entries of its index, and describes the first mismatch. A missing entry counts only with
     /// `must_be_complete`. Call it after each segment's last batch.
     pub fn check(&mut self, listed: &[Aborted], must_be_complete: bool) -> Option<String> {
-        let (aborted, markers) = (std::mem::take(&mut self.aborted), std::mem::take(&mut self.markers));
+        let aborted = std::mem::take(&mut self.aborted);
+        let markers = std::mem::take(&mut self.markers);
         if let Some(stray) = listed.iter().find(|listed| !markers.contains(&(listed.producer_id, listed.marker))) {
             return Some(format!("no transaction of producer {} was aborted at offset {}", stray.producer_id, stray.marker));
         }

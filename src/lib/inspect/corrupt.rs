@@ -35,7 +35,8 @@ pub fn corrupt(partition: &Partition, from: i64) -> io::Result<Option<Corrupted>
             Piece::Batch(_) | Piece::Damage { .. } | Piece::Room { .. } => ControlFlow::Continue(()),
         })?;
         let Some((position, offset)) = found else { continue };
-        let (file, mut byte) = (File::options().read(true).write(true).open(&segment.path)?, [0]);
+        let file = File::options().read(true).write(true).open(&segment.path)?;
+        let mut byte = [0];
         file.read_exact_at(&mut byte, position)?;
         file.write_all_at(&byte.map(|byte| !byte), position)?;
         return Ok(Some(Corrupted { file: segment.path.clone(), position, offset }));

@@ -46,12 +46,14 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         let why = format!("invalid segment file name {}: expected a 20-digit base offset", misnamed.path.display());
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
     }
-    let (mut done, mut left) = (Vec::new(), Vec::new());
+    let mut done = Vec::new();
+    let mut left = Vec::new();
     let mut indexes: Vec<PathBuf> = Vec::new();
     let mut damaged = partition.audit()?;
     damaged.retain(|damage| base_of(&damage.file).is_some());
     let partition = &with_missing(partition, &damaged, dry, &mut done)?;
-    let (unmarked, mut changed) = (without_marker(partition, &damaged)?, Vec::new());
+    let unmarked = without_marker(partition, &damaged)?;
+    let mut changed = Vec::new();
     let start_of = |partition: &Partition| partition.segments.first().map(|segment| segment.base);
     let start = start_of(partition);
     if unmarked.iter().any(|aborted| Some(aborted.first) < start)
@@ -190,11 +192,14 @@ fn fill_tail(partition: &Partition, changed: &[Offset]) -> io::Result<()> {
 fn without_marker(partition: &Partition, damaged: &[DamageReport]) -> io::Result<Vec<Aborted>> {
     let mut without_marker = Vec::new();
     for (at, segment) in partition.segments.iter().enumerate() {
-        let (listed, next) = (Aborted::listed(segment)?, partition.segments.get(at + 1).map(|next| next.base));
+        let listed = Aborted::listed(segment)?;
+        let next = partition.segments.get(at + 1).map(|next| next.base);
         if listed.is_empty() {
             continue;
         }
-        let (mut lost, mut end, mut is_in_damage) = (Vec::new(), segment.base, false);
+        let mut lost = Vec::new();
+        let mut end = segment.base;
+        let mut is_in_damage = false;
         scan_before(&segment.path, next, |piece| match piece {
             Piece::Batch(batch) => {
                 lost.extend(std::mem::take(&mut is_in_damage).then_some(end..batch.header().base_offset));

@@ -80,7 +80,8 @@ pub fn scan(path: &Path, mut visit: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -
     let mut bytes = BufferedFile::open(path)?;
     // `None` if the file was renamed.
     let segment_base = super::base_of(path);
-    let (mut position, mut last_offset) = (0, -1);
+    let mut position = 0;
+    let mut last_offset = -1;
     while position < bytes.file_len {
         match plausible_batch_at(&mut bytes, position, last_offset, segment_base)? {
             Ok(view) => {
@@ -162,7 +163,9 @@ fn plausible_batch_at(
         Ok(view) => *view.header(),
         Err(why) => return Ok(Err(why)),
     };
-    let (base, last, len) = (header.base_offset, header.last_offset(), header.total_len() as u64);
+    let base = header.base_offset;
+    let last = header.last_offset();
+    let len = header.total_len() as u64;
     if let Some(first) = segment_base.filter(|first| base < *first) {
         return Ok(Err(format!("offset {base} is below the segment's base offset {first}")));
     }
@@ -425,7 +428,9 @@ mod tests {
 
     #[test]
     fn valid_batches_after_damage_are_found() {
-        let (a, b, c) = (batch(0, "a"), batch(1, "b"), batch(2, "c"));
+        let a = batch(0, "a");
+        let b = batch(1, "b");
+        let c = batch(2, "c");
         let mut bad = b.clone();
         bad[HEADER_LEN] ^= 1;
         let bad_len = format!("damage {}", bad.len());
@@ -454,7 +459,8 @@ mod tests {
 
     #[test]
     fn batch_inside_a_record_value_is_not_part_of_the_log() {
-        let (a, c) = (batch(0, "a"), batch(2, "c"));
+        let a = batch(0, "a");
+        let c = batch(2, "c");
         let outer = batch(1, [&batch(5000, "inner")[..], &batch(5001, "inner"), &[b'.'; 100]].concat());
         let torn = &outer[..outer.len() - 50];
         check(&[&a, torn], &["batch 0", &format!("damage {} at end", torn.len())]);
@@ -474,7 +480,8 @@ mod tests {
 
     #[test]
     fn inner_batch_is_skipped_whichever_length_or_magic_bit_is_flipped() {
-        let (a, c) = (batch(0, "a"), batch(2, "c"));
+        let a = batch(0, "a");
+        let c = batch(2, "c");
         let outer = batch(1, [batch(5000, "inner"), batch(5001, "inner")].concat());
         for (at, bit) in (8..PREFIX_LEN).chain([MAGIC_AT]).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
             let mut damaged = outer.clone();
@@ -488,7 +495,8 @@ mod tests {
 
     #[test]
     fn length_that_is_too_large_hides_no_batch() {
-        let (a, mut long) = (batch(0, "a"), batch(1, "b"));
+        let a = batch(0, "a");
+        let mut long = batch(1, "b");
         long[9] ^= 1;
         let long_len = format!("damage {}", long.len());
         check(&[&a, &long, &batch(7, "c"), &batch(8, "d")], &["batch 0", &long_len, "batch 7", "batch 8"]);
@@ -498,7 +506,9 @@ mod tests {
 
     #[test]
     fn wrong_length_that_ends_at_a_later_batch_boundary_hides_no_batch() {
-        let (a, c, d) = (batch(0, "a"), batch(7, "c"), batch(8, "d"));
+        let a = batch(0, "a");
+        let c = batch(7, "c");
+        let d = batch(8, "d");
         for after in [&d[..], &[], &[0; 500]] {
             let mut long = batch(1, "b");
             let stated_len = u32::try_from(long.len() + c.len() - 12).expect("small");
@@ -513,7 +523,9 @@ mod tests {
 
     #[test]
     fn wrong_length_that_ends_after_another_damaged_batch_hides_no_batch() {
-        let (a, c, mut d) = (batch(0, "a"), batch(7, "c"), batch(8, "d"));
+        let a = batch(0, "a");
+        let c = batch(7, "c");
+        let mut d = batch(8, "d");
         d[MAGIC_AT] ^= 1;
         let mut long = batch(1, "b");
         let stated_len = u32::try_from(long.len() + c.len() + d.len() - 12).expect("small");

@@ -62,7 +62,8 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
     partition.check_whole()?;
     let audited = partition.audit()?;
     let partition = &without_replaced(partition)?;
-    let (mut verified, mut transactions) = (Verified::default(), Transactions::default());
+    let mut verified = Verified::default();
+    let mut transactions = Transactions::default();
     for (at, segment) in partition.segments.iter().enumerate() {
         let next = partition.segments.get(at + 1);
         let batches = verify_segment(segment, next.map(|next| next.base), &mut transactions, &mut verified)?;
@@ -95,7 +96,8 @@ pub fn verify_data_folder(data: &Path) -> Result<Vec<Problem>, FolderError> {
 }
 
 fn verify_metadata_log(path: PathBuf) -> Option<Result<Problem, FolderError>> {
-    let (disk, me) = (path.is_dir().then(|| FolderDisk::open(&path).ok())??, BrokerId::new(0)?);
+    let disk = path.is_dir().then(|| FolderDisk::open(&path).ok())??;
+    let me = BrokerId::new(0)?;
     // Opening writes nothing.
     match Quorum::open(disk, QuorumConfig { me, voters: [me].into(), election_ticks: 20, heartbeat_ticks: 4, seed: 0 }).err()? {
         error @ (RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog) => {
@@ -108,7 +110,8 @@ fn verify_metadata_log(path: PathBuf) -> Option<Result<Problem, FolderError>> {
 
 /// Omits the segments that an interrupted compaction has already replaced. Recovery deletes them.
 fn without_replaced(partition: &Partition) -> io::Result<Partition> {
-    let (mut segments, mut last) = (Vec::new(), None);
+    let mut segments = Vec::new();
+    let mut last = None;
     for (at, segment) in partition.segments.iter().enumerate() {
         if Some(segment.base) <= last {
             continue;
@@ -252,7 +255,8 @@ fn verify_time_index(segment: &Segment, next: Option<&Segment>, batches: &[Batch
     // may be from an unfinished roll, and an entry cannot refer to a batch 2³² offsets past the base.
     let is_closed = next.map(|next| fs::metadata(&next.path)).transpose()?.is_some_and(|next| next.len() > 0);
     let is_near = batches.last().is_some_and(|batch| u32::try_from(batch.last.saturating_sub(segment.base)).is_ok());
-    let (largest, indexed) = (batches.iter().map(|batch| batch.time).max().filter(|time| *time > 0), last.map(|(time, _)| time));
+    let largest = batches.iter().map(|batch| batch.time).max().filter(|time| *time > 0);
+    let indexed = last.map(|(time, _)| time);
     if let Some(largest) = largest.filter(|_| is_closed && is_near && path.exists() && largest != indexed) {
         verified.problems.push(Problem {
             file: path,

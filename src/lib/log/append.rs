@@ -100,7 +100,8 @@ impl Log {
             self.set_poisoned(&error);
             return Err(error);
         }
-        let (dir, interval) = (Arc::clone(&self.dir), self.config.topic.index_interval_bytes);
+        let dir = Arc::clone(&self.dir);
+        let interval = self.config.topic.index_interval_bytes;
         for batch in batches.drain(..) {
             self.active_mut().record_append(&batch.header, &dir, interval);
         }
@@ -191,7 +192,8 @@ impl Log {
             };
             batch.check_crc()?;
             let header = batch.header();
-            let (first, last) = (header.base_offset, header.last_offset());
+            let first = header.base_offset;
+            let last = header.last_offset();
             let skips_ahead = first > self.end.get() && matches!(batches.peek(), Some(Ok(next)) if next.header().base_offset <= last);
             if first < 0 || last < first || skips_ahead || header.leader_epoch > leader.get() {
                 return Err(AppendError::NotNext { first, end: self.end });
@@ -215,7 +217,8 @@ impl Log {
         marker: Option<Marker>,
         now: WallMs,
     ) -> Result<(), AppendError> {
-        let (first, start) = (header.base_offset, self.start);
+        let first = header.base_offset;
+        let start = self.start;
         let is_first = self.start == self.end && header.last_offset() >= self.end.get();
         let Some(base) = Offset::new(first).filter(|_| is_first) else {
             return Err(AppendError::NotNext { first, end: self.end });
@@ -284,7 +287,8 @@ impl Log {
         }
         self.end = last_of(header).next();
         if self.epochs.latest().is_some_and(|latest| latest.get() != header.leader_epoch) {
-            (self.integrity.epochs_from, self.integrity.is_manifest_stale) = (self.end, true);
+            self.integrity.epochs_from = self.end;
+            self.integrity.is_manifest_stale = true;
         }
         self.has_new_appends = true;
         self.bytes_since_snapshot += header.total_len() as u64;
@@ -309,7 +313,8 @@ impl Log {
 
     /// Kafka's `LogSegment.shouldRoll`.
     fn should_roll(&self, header: &BatchHeader, last: Offset, now: WallMs) -> bool {
-        let (active, topic) = (self.active(), &self.config.topic);
+        let active = self.active();
+        let topic = &self.config.topic;
         let bytes_len = active.bytes_len + self.buffer.bytes_len;
         let full = bytes_len + header.total_len() as u64 > u64::from(topic.segment_bytes);
         let age = match active.first_timestamp {

@@ -127,7 +127,8 @@ impl Log {
             from = from.max(first.base);
             until = self.epochs.start_from(first.last.next()).map_or(upper, |start| start.min(upper));
         }
-        let (segment, segment_end) = (&self.segments[i], self.segments.get(i + 1).map_or(self.end, |next| next.base));
+        let segment = &self.segments[i];
+        let segment_end = self.segments.get(i + 1).map_or(self.end, |next| next.base);
         let limit = if segment.health.is_unverified() { bytes_max.min(VERIFIED_BYTES_MAX) } else { bytes_max } as u64;
         let (to, is_limited) = if let Some(damage) = &segment.health.damage {
             let run_end = damage.run_at(first.base).map_or(first.end, |run| run.bytes.end);
@@ -165,13 +166,16 @@ impl Log {
         if !batch.1.is_empty() {
             return Ok(batch);
         }
-        let (first, mut position, mut left) = (batch.0, batch.1.end, EMPTY_BATCHES_SKIPPED_MAX);
+        let first = batch.0;
+        let mut position = batch.1.end;
+        let mut left = EMPTY_BATCHES_SKIPPED_MAX;
         for (i, segment) in
             self.segments.iter().enumerate().skip(first).take_while(|(_, segment)| segment.base < upper && segment.health.damage.is_none())
         {
             for entry in segment.headers(std::mem::take(&mut position), &self.dir)?.read_from(source) {
                 let Some(found) = entry?.location().filter(|found| found.last < upper) else { return Ok(batch) };
-                (batch, left) = ((i, found), left - 1);
+                batch = (i, found);
+                left = left - 1;
                 if !found.is_empty() || left == 0 {
                     return Ok(batch);
                 }
@@ -199,7 +203,8 @@ impl Log {
         if source == ReadFrom::Memory && is_long_with_more && segment.file(&self.dir)?.is_uncached_at(begin) {
             return Ok((begin, true));
         }
-        let (mut to, mut is_limited) = (first.end.max(begin), false);
+        let mut to = first.end.max(begin);
+        let mut is_limited = false;
         for entry in segment.headers(begin, &self.dir)?.read_from(source).expecting_size_of(first) {
             let entry = entry?;
             // The first batch is already included, regardless of its size.
@@ -330,7 +335,8 @@ impl Log {
         let decompressed = batch.and_then(|batch| batch.unpack(UNCOMPRESSED_BYTES_MAX)).map_err(damaged)?;
         for record in decompressed.records() {
             let record = record.map_err(damaged)?;
-            let (offset, timestamp) = (decompressed.offset_of(&record), decompressed.timestamp_of(&record));
+            let offset = decompressed.offset_of(&record);
+            let timestamp = decompressed.timestamp_of(&record);
             if offset >= self.start.get() && wanted(timestamp) {
                 return Ok(timed(offset, timestamp));
             }

@@ -38,7 +38,8 @@ impl Log {
         let Some(slice) = batches.slice else { return Ok(None) };
         let start = batches.from.max(first.base);
         let aborted = if is_read_committed { self.aborted_in(&slice, start, upper)? } else { Vec::new() };
-        let (mut offsets, mut skipped) = (start.get()..upper.get(), Vec::new());
+        let mut offsets = start.get()..upper.get();
+        let mut skipped = Vec::new();
         // In the common case the index has given both ends, and the headers in between need not be read.
         if last.is_none() || batches.has_more || !aborted.is_empty() || from < self.cleaned_to {
             let headers = self.segments[self.segment_of(start)].headers(slice.position, &self.dir)?;

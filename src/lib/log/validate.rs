@@ -310,7 +310,8 @@ struct RecordsSummary {
 
 /// The fast path of [`check_records`]. Returns `None` unless a quick pass shows that all records are valid.
 fn skim_records(decompressed: &DecompressedBatch<'_>, rules: &ValidateRules, now: WallMs) -> Option<RecordsSummary> {
-    let (header, skimmed) = (decompressed.header(), decompressed.skim()?);
+    let header = decompressed.header();
+    let skimmed = decompressed.skim()?;
     if header.attributes.timestamp_type() == TimestampType::LogAppendTime || (rules.keys_required && skimmed.has_null_key) {
         return None;
     }
@@ -323,7 +324,8 @@ fn skim_records(decompressed: &DecompressedBatch<'_>, rules: &ValidateRules, now
 
 fn check_records(decompressed: &DecompressedBatch<'_>, rules: &ValidateRules, now: WallMs) -> Result<RecordsSummary, InvalidBatch> {
     let mut summary = RecordsSummary { max_timestamp: -1, dense: true };
-    let (mut null_keys, mut bad_times) = (Vec::new(), Vec::new());
+    let mut null_keys = Vec::new();
+    let mut bad_times = Vec::new();
     let stamped_by_client = decompressed.header().attributes.timestamp_type() == TimestampType::LogAppendTime;
     for (index, record) in (0..).zip(decompressed.records()) {
         let record = record.map_err(InvalidBatch::Malformed)?;
@@ -509,7 +511,8 @@ mod tests {
 
     #[test]
     fn out_of_bounds_timestamp_is_found_at_any_index() {
-        let (narrow, now) = (ValidateRules { timestamp_before_ms_max: 10, timestamp_after_ms_max: 10, ..rules() }, WallMs(100));
+        let narrow = ValidateRules { timestamp_before_ms_max: 10, timestamp_after_ms_max: 10, ..rules() };
+        let now = WallMs(100);
         for (times, is_good) in [([100, 110, 90], true), ([100, 89, 100], false), ([100, 111, 100], false), ([100, 5, -1], false)] {
             let mut builder = BatchBuilder::new(BatchOptions::default());
             for time in times {

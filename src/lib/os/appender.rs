@@ -133,7 +133,8 @@ struct Window {
 impl Window {
     /// Allocates and maps the pages of `from..end`. The file must have no data at or after `from`.
     fn open(file: &LogFile, from: u64, end: u64) -> io::Result<Window> {
-        let (start, whole) = (from / PAGE * PAGE, from.next_multiple_of(PAGE));
+        let start = from / PAGE * PAGE;
+        let whole = from.next_multiple_of(PAGE);
         // Writing to a hole on a full disk would raise SIGBUS, so allocate now and fail here.
         sys::allocate_or_write(&file.file, start..end)?;
         let filled = end - start >= FILLED_WINDOW_BYTES_MIN;
@@ -463,7 +464,8 @@ impl Appender {
         if grown > 0 && self.end + CALLS_UNTIL_FULL_MIN * grown > self.windows_end {
             return None;
         }
-        let (from, end) = (self.written_back, self.end / RUN_BYTES * RUN_BYTES);
+        let from = self.written_back;
+        let end = self.end / RUN_BYTES * RUN_BYTES;
         let bytes_len = end.checked_sub(from).filter(|bytes_len| *bytes_len >= WRITTEN_BACK_BYTES_MIN)?;
         self.written_back = end;
         Some(WriteBack { file: Arc::clone(&self.file), from, bytes_len })
@@ -481,10 +483,15 @@ impl Appender {
 
     fn cut_tail_by(&mut self, bytes_max: u64) -> io::Result<bool> {
         self.finish_prefault();
-        (self.window, self.next) = (None, None);
-        (self.window_bytes, self.appends, self.unbuffered_appends) = (WINDOW_BYTES_MIN, 0, 0);
-        (self.reserved, self.is_fully_reserved) = (self.end, false);
-        (self.pads_from, self.padded) = (self.pads_from.map(|_| self.end + UNPADDED_BYTES), self.end);
+        self.window = None;
+        self.next = None;
+        self.window_bytes = WINDOW_BYTES_MIN;
+        self.appends = 0;
+        self.unbuffered_appends = 0;
+        self.reserved = self.end;
+        self.is_fully_reserved = false;
+        self.pads_from = self.pads_from.map(|_| self.end + UNPADDED_BYTES);
+        self.padded = self.end;
         let bytes_len = self.file.bytes_len()?;
         self.was_truncated |= bytes_len < self.end;
         let left = bytes_len.saturating_sub(bytes_max).max(self.end);

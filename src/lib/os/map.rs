@@ -55,7 +55,8 @@ impl ReadMap {
 
     /// Copies the `i`th entry of `N` bytes. Returns `None` from the moment the file turns out to be truncated or unreadable.
     pub(crate) fn entry<const N: usize>(&self, i: usize) -> Option<[u8; N]> {
-        let (mapped, mut entry) = (self.map.as_chunks::<N>().0.get(i)?, [0; N]);
+        let mapped = self.map.as_chunks::<N>().0.get(i)?;
+        let mut entry = [0; N];
         // SAFETY: the pointer comes from a reference. The read is volatile so that it stays inside the guard.
         if !super::sigbus::guarded(mapped.as_ptr_range(), || entry = unsafe { std::ptr::read_volatile(mapped) }) {
             self.has_faulted.store(true, Ordering::Relaxed);

@@ -77,7 +77,8 @@ impl CompactionReport {
 impl LeaderCompaction {
     /// Stands in for a leader that reports nothing, such as klog 0.1.1. Any offset that its batches skip may have been a tombstone.
     pub(super) fn from_gaps(from: Offset, batches: &[u8]) -> LeaderCompaction {
-        let (mut next, mut gaps_end) = (from.get(), 0);
+        let mut next = from.get();
+        let mut gaps_end = 0;
         for batch in split_batches(batches).map_while(Result::ok) {
             let header = batch.header();
             let end = header.last_offset().saturating_add(1);
@@ -113,7 +114,8 @@ impl<O: Observer> Driver<O> {
         if follower.look != ReadPhase::Again && self.compaction.reports.insert(follower.id, report) != Some(report) {
             self.advance_removal_offset();
         }
-        let (log, target) = (self.log.as_ref().ok_or(PartitionReadError::Gone)?, self.compaction_target());
+        let log = self.log.as_ref().ok_or(PartitionReadError::Gone)?;
+        let target = self.compaction_target();
         let RemovalBounds { removal_offset, copied_clean_to } = log.removal_bounds();
         let is_clean = CompactionReport::of(log).cleaned_to.max(copied_clean_to) >= removal_offset;
         let must_compact = report.cleaned_to < target && params.from >= target.get();
@@ -193,7 +195,8 @@ impl<O: Observer> Driver<O> {
     pub(super) fn reset_compaction(&mut self) {
         self.compaction = CompactionState::default();
         let Some(log) = self.log.as_mut().filter(|_| self.replica.is_leader()) else { return };
-        let (old, end) = (log.removal_bounds(), log.end());
+        let old = log.removal_bounds();
+        let end = log.end();
         // After an unclean election, new records take the offsets that this log had yet to fetch.
         let new = RemovalBounds { removal_offset: old.removal_offset.min(end), copied_clean_to: old.copied_clean_to.min(end) };
         if new != old {
@@ -221,7 +224,8 @@ impl<O: Observer> Driver<O> {
     /// Adopts the leader's compaction state on a follower that is not stale. Call it before appending the records of the response.
     pub(super) fn follow_compaction(&mut self, epoch: LeaderEpoch, leader: LeaderCompaction) -> Result<(), LogError> {
         let Some(log) = &mut self.log else { return Ok(()) };
-        let (old, end) = (log.removal_bounds(), log.end());
+        let old = log.removal_bounds();
+        let end = log.end();
         let is_empty = log.start() == end && log.first_unstable(end).is_none();
         let leader_clean_to = if leader.is_clean { leader.removal_offset } else { Offset::ZERO };
         let copied_clean_to = if is_empty {

@@ -92,7 +92,9 @@ impl<O: Observer> Driver<O> {
         now: WallMs,
     ) -> Result<(FetcherAction, AppendJobs), CopyError> {
         let log = self.log.as_mut().ok_or(CopyError::Gone)?;
-        let (high_watermark, start, end) = (self.replica.high_watermark(), log.start(), log.end());
+        let high_watermark = self.replica.high_watermark();
+        let start = log.start();
+        let end = log.end();
         let has_open = log.first_unstable(end).is_some();
         let local = FollowerLog { start, last_epoch: log.latest_epoch(), has_open, compaction_reach: log.compaction_reach(high_watermark) };
         let mut action = self.replica.handle_fetch_response(request, local, summarize(response, log));

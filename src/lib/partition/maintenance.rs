@@ -56,7 +56,8 @@ impl<O: Observer> Driver<O> {
 
     /// Runs periodic log maintenance and returns the jobs that are due.
     pub fn housekeeping(&mut self, now: WallMs, retention: bool) -> Result<Housekeeping, LogError> {
-        let (limit, has_obsolete_copy) = (self.retention_limit(), self.has_obsolete_copy());
+        let limit = self.retention_limit();
+        let has_obsolete_copy = self.has_obsolete_copy();
         let Some(log) = &mut self.log else { return Ok(Housekeeping::default()) };
         let mut due = log.housekeeping(now, limit, retention)?;
         if has_obsolete_copy {

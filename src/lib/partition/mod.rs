@@ -165,7 +165,8 @@ impl<O: Observer> Driver<O> {
     pub fn configure(&mut self, tick: Tick, config: &Arc<LogConfig>) -> bool {
         let Some(log) = self.log.as_mut().filter(|log| log.config() != config) else { return false };
         log.set_config(Arc::clone(config));
-        let (min_in_sync, elects_uncleanly) = (config.topic.min_insync_replicas, config.topic.elects_uncleanly);
+        let min_in_sync = config.topic.min_insync_replicas;
+        let elects_uncleanly = config.topic.elects_uncleanly;
         self.step(tick, Event::Rules(ReplicaConfig { min_in_sync, elects_uncleanly, ..self.replica.rules() }));
         true
     }
@@ -232,7 +233,8 @@ impl<O: Observer> Driver<O> {
                 }
                 Effect::Complete { ticket, outcome } => self.observer.complete(ticket, outcome),
                 Effect::ProposeIsr { leader_epoch, partition_epoch, isr } => {
-                    let (topic, index) = (log.topic_id(), log.tp().partition);
+                    let topic = log.topic_id();
+                    let index = log.tp().partition;
                     // If this leader has lost all its followers, they may still reach each other, so it resigns instead of shrinking the
                     // ISR to itself. An empty ISR is a resignation.
                     let shrinks = isr.len() < self.replica.assignment().isr.len();

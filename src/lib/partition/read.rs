@@ -164,7 +164,8 @@ impl<O: Observer> Driver<O> {
             }
         };
         let log = self.readable_log()?;
-        let (start, end) = (log.start(), log.end());
+        let start = log.start();
+        let end = log.end();
         let from = Offset::new(params.from).ok_or(ReadError::OutOfRange { from: Offset::ZERO, start, end })?;
         if let Some(last_epoch) = params.last_epoch
             && let Some(diverging) = self.divergence(last_epoch, from)?
@@ -196,7 +197,8 @@ impl<O: Observer> Driver<O> {
         let batches = log
             .read_within(ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer, source })
             .map_err(|error| log.retriable_if_repairable(error))?;
-        (result.slice, result.has_more) = (batches.slice, batches.has_more);
+        result.slice = batches.slice;
+        result.has_more = batches.has_more;
         if params.isolation == Isolation::Committed {
             result.aborted = Some(match &result.slice {
                 Some(slice) => log.aborted_in(slice, batches.from, upper).map_err(|error| log.retriable_if_repairable(error))?,
@@ -209,7 +211,8 @@ impl<O: Observer> Driver<O> {
     /// Returns the committed batches that contain the requested offsets, on the leader. Offsets outside the log return nothing.
     pub(crate) fn read_span(&mut self, params: &SpanParams) -> Result<Option<Span>, PartitionReadError> {
         let SpanParams { epoch, bytes_max, first_batch_always, is_read_committed, source, .. } = *params;
-        let (marks, log) = (self.leader_offsets(Some(epoch))?, self.readable_log()?);
+        let marks = self.leader_offsets(Some(epoch))?;
+        let log = self.readable_log()?;
         let Some((from, until)) = Offset::new(params.offsets.start).zip(Offset::new(params.offsets.end)) else { return Ok(None) };
         let upper = if is_read_committed { marks.last_stable } else { marks.high_watermark };
         let bounds = ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer: true, source };

@@ -20,7 +20,8 @@ impl<O: Observer> Driver<O> {
 
     /// Returns the request to leave the ISR, if this replica is damaged and is not its last member.
     pub fn resignation(&self) -> Option<IsrChange> {
-        let (log, assignment) = (self.log.as_ref()?, self.replica.assignment());
+        let log = self.log.as_ref()?;
+        let assignment = self.replica.assignment();
         let must_resign = match log.repair_stage()? {
             RepairStage::Fetching => self.replica.is_in_sync(),
             RepairStage::Postponed => self.replica.is_leader(),

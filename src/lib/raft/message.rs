@@ -192,14 +192,16 @@ impl Message {
         if wire.transfer {
             m.context = raft::CAMPAIGN_TRANSFER.into();
         }
-        let (mut index, mut term) = (m.index, m.log_term);
+        let mut index = m.index;
+        let mut term = m.log_term;
         let mut entries = Vec::with_capacity(wire.entries.len());
         for entry in wire.entries {
             let entry = entry_from_wire(entry)?;
             if entry.index != index + 1 || entry.term < term || entry.term > m.term {
                 return Err(bad("entries out of order"));
             }
-            (index, term) = (entry.index, entry.term);
+            index = entry.index;
+            term = entry.term;
             entries.push(entry);
         }
         if !entries.is_empty() && *kind != MessageType::MsgAppend {
@@ -335,7 +337,8 @@ pub(super) fn snapshot_from_wire(wire: WireSnapshot) -> Result<eraftpb::Snapshot
 /// Builds the crate's membership. Fails if there is no voter or a node appears twice.
 pub(super) fn members_from_wire(voters: &[i32], learners: &[i32]) -> Result<eraftpb::ConfState, RaftError> {
     let ids = |nodes: &[i32]| nodes.iter().map(|node| raft_id(*node)).collect::<Result<Vec<u64>, RaftError>>();
-    let (voters, learners) = (ids(voters)?, ids(learners)?);
+    let voters = ids(voters)?;
+    let learners = ids(learners)?;
     let all: std::collections::BTreeSet<u64> = voters.iter().chain(&learners).copied().collect();
     if voters.is_empty() || all.len() != voters.len() + learners.len() {
         return Err(RaftError::BadMessage { what: "no voters, or a duplicate member" });

@@ -314,7 +314,8 @@ impl<D: Disk> Quorum<D> {
             responses.for_each(|response| response.commit = response.commit.min(commit));
         }
         let raft = &self.node.raft;
-        let (led_by, log) = ((raft.leader_id, raft.term), &raft.raft_log);
+        let led_by = (raft.leader_id, raft.term);
+        let log = &raft.raft_log;
         // An entry of the leader's own term comes after all entries that were committed in earlier terms.
         self.caught_up |= kind == MessageType::MsgAppend && led_by == (from, term) && log.last_term() == term && commit <= log.committed;
     }
@@ -370,7 +371,8 @@ impl<D: Disk> Quorum<D> {
     /// The reachable voter with the lowest id campaigns as soon as there is a majority. Bootstrapping a cluster this early needs all
     /// voters, because a late one may belong to an existing cluster.
     pub fn peers_reached(&mut self, reached: &BTreeSet<BrokerId>) {
-        let (me, voters) = (self.config.me, self.voters());
+        let me = self.config.me;
+        let voters = self.voters();
         let reachable: Vec<BrokerId> = voters.iter().copied().filter(|voter| *voter == me || reached.contains(voter)).collect();
         let needed = if self.would_bootstrap() { voters.len() } else { voters.len() / 2 + 1 };
         if let Some(wait) = &mut self.startup {
@@ -387,7 +389,8 @@ impl<D: Disk> Quorum<D> {
     /// and otherwise after a short delay.
     pub fn leader_gone(&mut self) {
         let raft = &self.node.raft;
-        let (leader, term) = (raft.leader_id, raft.term);
+        let leader = raft.leader_id;
+        let term = raft.term;
         if leader == raft::INVALID_ID || leader == raft.id || !self.ensure_persisted() {
             return;
         }
@@ -466,7 +469,8 @@ impl<D: Disk> Quorum<D> {
         let mut snapshot = Snapshot { data: state, ..Default::default() };
         let (_, members) = self.members.range(..=index).next_back().expect("the members at the last snapshot are kept");
         let metadata = snapshot.mut_metadata();
-        (metadata.index, metadata.term) = (index, term);
+        metadata.index = index;
+        metadata.term = term;
         metadata.set_conf_state(members.clone());
         let voters_since = self.voters_since(index);
         let first_kept = self.members.range(..=index).next_back().map_or(index, |(at, _)| *at);
@@ -596,7 +600,9 @@ impl<D: Disk> Quorum<D> {
     /// Processes one `Ready` of the crate: persists it, then emits its messages, then its committed entries.
     fn process_one_ready(&mut self) -> Result<(), RaftError> {
         let mut ready = self.node.ready();
-        let (must_sync, entries, hard_state) = (ready.must_sync(), ready.take_entries(), ready.hs().cloned());
+        let must_sync = ready.must_sync();
+        let entries = ready.take_entries();
+        let hard_state = ready.hs().cloned();
         let snapshot = Some(ready.snapshot()).filter(|snapshot| !snapshot.is_empty()).cloned();
         // A newcomer that wins an election has caught up by definition, even if only newcomers voted for it.
         let caught_up = self.is_newcomer() && (self.caught_up || self.node.raft.state == StateRole::Leader);
@@ -715,7 +721,8 @@ fn initial_state(config: &QuorumConfig) -> StoredState {
         return StoredState { newcomer, ..StoredState::default() };
     }
     let mut stored = StoredState { base: INITIAL_BASE, newcomer, ..StoredState::default() };
-    (stored.hard_state.term, stored.hard_state.commit) = (INITIAL_BASE.term, INITIAL_BASE.index);
+    stored.hard_state.term = INITIAL_BASE.term;
+    stored.hard_state.commit = INITIAL_BASE.index;
     stored.members = (config.voters.iter().copied().map(raft_id_of).collect::<Vec<_>>(), Vec::new()).into();
     stored
 }

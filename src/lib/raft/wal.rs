@@ -231,7 +231,8 @@ impl<D: Disk> Wal<D> {
     pub fn compact(&mut self, stored: &StoredState) -> Result<(), RaftError> {
         match self.replace(stored) {
             Err(RaftError::Io { error }) if is_disk_full(&error) => {
-                (self.poisoned, self.rewritten_len) = (false, self.bytes_len);
+                self.poisoned = false;
+                self.rewritten_len = self.bytes_len;
                 Ok(())
             }
             replaced => replaced,
@@ -273,7 +274,8 @@ impl StoredState {
     fn with_snapshot(mut self, file: Option<SnapshotFile>) -> StoredState {
         let Some(SnapshotFile { snapshot, voters_since, .. }) = file else { return self };
         self.voters_since = voters_since;
-        let (index, term) = (snapshot.get_metadata().index, snapshot.get_metadata().term);
+        let index = snapshot.get_metadata().index;
+        let term = snapshot.get_metadata().term;
         if self.term(index) != Some(term) && self.base.index <= index {
             self.base = LogBase { index, term };
             self.entries.clear();

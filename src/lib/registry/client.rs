@@ -123,7 +123,8 @@ impl RegistryClient {
     /// Like [`RegistryClient::schema_by_id`], but prefers the context in which `subject` has this id. The references of the result name
     /// their context.
     pub fn schema_by_id_for(&self, id: i32, subject: Option<&str>) -> Result<SchemaText> {
-        let (path, query) = (format!("/schemas/ids/{id}"), subject_query(subject));
+        let path = format!("/schemas/ids/{id}");
+        let query = subject_query(subject);
         let requested_context = subject.map_or(DEFAULT_CONTEXT, |subject| split_context(subject).0);
         self.cached(format!("{path}{query}"), &|| {
             let response = match self.get(&format!("{path}{query}")) {
@@ -166,7 +167,8 @@ impl RegistryClient {
             // The first context that has the subject, or else the first of all.
             let mut chosen = None;
             for holder in self.get_if_available(&format!("{path}/ids"))?.as_array().into_iter().flatten() {
-                let (context, id) = (self.well_formed(string(holder, "context"))?, self.well_formed(integer(holder, "id"))?);
+                let context = self.well_formed(string(holder, "context"))?;
+                let id = self.well_formed(integer(holder, "id"))?;
                 let subject = subject.map(|subject| qualify(&context, subject));
                 if let Some(subject) = subject
                     && self.get_if_available(&format!("{}/versions?deleted=true", subject_path(&subject)))?.is_array()

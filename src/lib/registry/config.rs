@@ -310,7 +310,8 @@ impl RegistryConfig {
 
     /// Selects or deselects OAuth. Either replaces the credentials that were set before.
     fn use_oauth(&mut self, is_used: bool) {
-        (self.uses_oauth, self.inherited) = (is_used, None);
+        self.uses_oauth = is_used;
+        self.inherited = None;
         self.inherits.take_if(|scheme| *scheme == Scheme::Bearer);
         if is_used {
             self.url_credentials.clear();

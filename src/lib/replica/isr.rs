@@ -204,7 +204,8 @@ impl Replica {
 
     fn send_proposal(&self, out: &mut Vec<Effect>) {
         let Some(proposal) = &self.proposal else { return };
-        let (assignment, followers) = (&self.assignment, &self.followers);
+        let assignment = &self.assignment;
+        let followers = &self.followers;
         let fetched_epoch = |id: &BrokerId| followers.get(id).and_then(|follower| follower.broker_epoch);
         let epoch_of = |id: &BrokerId| fetched_epoch(id).or_else(|| assignment.eligible.get(id).copied());
         out.push(Effect::ProposeIsr {

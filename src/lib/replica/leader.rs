@@ -128,7 +128,8 @@ impl Replica {
         if !self.is_leader() {
             return;
         }
-        let (me, assignment) = (self.me, &self.assignment);
+        let me = self.me;
+        let assignment = &self.assignment;
         self.followers.retain(|id, _| assignment.replicas.contains(id));
         for id in assignment.replicas.iter().filter(|id| **id != me) {
             let follower = self.followers.entry(*id).or_default();
@@ -143,7 +144,8 @@ impl Replica {
     /// A fetch session does not read an idle partition. Without this, the first append would make the follower look long overdue.
     pub(crate) fn confirm_idle_followers(&mut self, last_fetch: impl Fn(BrokerId) -> Option<Tick>) {
         // A pending proposal may be adding a follower that has been idle since it caught up.
-        let (isr, has_proposal) = (&self.assignment.isr, self.proposal.is_some());
+        let isr = &self.assignment.isr;
+        let has_proposal = self.proposal.is_some();
         for (id, follower) in &mut self.followers {
             if follower.end == Some(self.log_end) && (isr.contains(id) || has_proposal) {
                 follower.caught_up_at = follower.caught_up_at.max(last_fetch(*id));

@@ -491,13 +491,15 @@ impl Replica {
     }
 
     fn apply_assignment(&mut self, now: Tick, assignment: Assignment, out: &mut Vec<Effect>) {
-        let (old, new) = (&self.assignment, &assignment);
+        let old = &self.assignment;
+        let new = &assignment;
         if (new.leader_epoch, new.partition_epoch) < (old.leader_epoch, old.partition_epoch) {
             // This metadata is older than an accepted proposal. Eligibility comes only from metadata, so it is still the latest.
             self.assignment.eligible = assignment.eligible;
             return;
         }
-        let (was_leader, new_epoch) = (self.is_leader(), (old.leader, old.leader_epoch) != (new.leader, new.leader_epoch));
+        let was_leader = self.is_leader();
+        let new_epoch = (old.leader, old.leader_epoch) != (new.leader, new.leader_epoch);
         if new_epoch || old.partition_epoch != new.partition_epoch {
             // The proposal is decided: either it caused this change, or it will be rejected for its stale epoch.
             self.proposal = None;

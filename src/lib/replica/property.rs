@@ -164,7 +164,8 @@ impl World {
     }
 
     fn step(&mut self, at: usize, event: Event) {
-        let (now, mut out) = (self.now, Vec::new());
+        let now = self.now;
+        let mut out = Vec::new();
         let Some(replica) = &mut self.nodes[at].replica else { return };
         replica.step(now, event, &mut out);
         let from = self.nodes[at].id;
@@ -201,7 +202,8 @@ impl World {
         let end = self.nodes[at].log.end();
         self.step(at, Event::Appended { end });
         if acks == Acks::All {
-            let (ticket, deadline) = (Ticket(self.values), self.now.plus_ms(1000));
+            let ticket = Ticket(self.values);
+            let deadline = self.now.plus_ms(1000);
             self.nodes[at].waiting.insert(ticket, (end, entry));
             self.step(at, Event::Await { ticket, upto: end, epoch, deadline });
         }
@@ -231,7 +233,9 @@ impl World {
     }
 
     fn serve_fetch(&mut self, by: usize, request: FollowerFetch) -> (LeaderResponse, Vec<Option<Entry>>, Offset) {
-        let (id, registration, leader) = (self.nodes[by].id, self.nodes[by].registration, self.at(request.leader));
+        let id = self.nodes[by].id;
+        let registration = self.nodes[by].registration;
+        let leader = self.at(request.leader);
         let node = &self.nodes[leader];
         let none = |response| (response, Vec::new(), Offset::ZERO);
         let Some(replica) = &node.replica else { return none(LeaderResponse::Failed) };
@@ -334,7 +338,8 @@ impl World {
 
     fn respond(&mut self, sent: &SentProposal, response: IsrResponse) {
         if sent.awaited {
-            let (leader_epoch, partition_epoch) = (sent.leader_epoch, sent.partition_epoch);
+            let leader_epoch = sent.leader_epoch;
+            let partition_epoch = sent.partition_epoch;
             self.step(self.at(sent.from), Event::IsrAnswered { leader_epoch, partition_epoch, answer: response });
         }
     }
@@ -350,7 +355,8 @@ impl World {
     /// Kills a node. The controller removes it from the ISR unless it is the last member, and elects a leader.
     fn die(&mut self, at: usize) {
         let alive = self.nodes.iter().filter(|node| node.replica.is_some()).count();
-        let (id, node) = (self.nodes[at].id, &mut self.nodes[at]);
+        let id = self.nodes[at].id;
+        let node = &mut self.nodes[at];
         if node.replica.is_none() || alive < 2 {
             return;
         }
@@ -385,7 +391,9 @@ impl World {
         let mut next = self.present().clone();
         next.eligible.insert(self.nodes[at].id, registration);
         self.elect(next);
-        let (assignment, applied_count, now) = (self.present().clone(), self.history.len(), self.now);
+        let assignment = self.present().clone();
+        let applied_count = self.history.len();
+        let now = self.now;
         let rules = ReplicaConfig { min_in_sync: MIN_IN_SYNC, lag_ms_max: self.lag_ms, elects_uncleanly: false };
         let node = &mut self.nodes[at];
         let marks = LogOffsets { start: node.log.start, high_watermark: node.checkpointed, end: node.log.end() };

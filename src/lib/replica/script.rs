@@ -165,7 +165,8 @@ impl Harness {
             "answer" => self.answer(args, output),
             "await" => {
                 let deadline = self.now.plus_ms(args.number("for", 10_000) as u64);
-                let (ticket, upto) = (Ticket(number(args.at(1)) as u64), offset(args.at(2)));
+                let ticket = Ticket(number(args.at(1)) as u64);
+                let upto = offset(args.at(2));
                 let epoch = args.maybe("under").map_or(self.replica.assignment().leader_epoch, epoch);
                 self.step(Event::Await { ticket, upto, epoch, deadline }, output);
             }
@@ -189,8 +190,8 @@ impl Harness {
 
     fn answer(&mut self, args: &Args<'_>, output: &mut String) {
         let current = self.replica.assignment();
-        let (leader_epoch, partition_epoch) =
-            (args.maybe("epoch").map_or(current.leader_epoch, epoch), args.number("at", current.partition_epoch.into()) as i32);
+        let leader_epoch = args.maybe("epoch").map_or(current.leader_epoch, epoch);
+        let partition_epoch = args.number("at", current.partition_epoch.into()) as i32;
         let response = match args.at(1) {
             "accepted" => IsrResponse::Accepted {
                 isr: brokers(args.maybe("isr").expect("isr=")),

@@ -131,7 +131,9 @@ impl ShareGroups {
         let request = &heartbeat.request;
         validate_heartbeat(request)?;
         let key = MemberKey { group_id: request.group_id.clone(), member_id: request.member_id.clone() };
-        let (config, sent_epoch, new_group) = (env.config(&key.group_id), request.member_epoch, ShareGroup::default());
+        let config = env.config(&key.group_id);
+        let sent_epoch = request.member_epoch;
+        let new_group = ShareGroup::default();
         let group = match self.find(env, &key.group_id) {
             Err(ShareError::GroupNotFound) if sent_epoch == JOIN_EPOCH => &new_group,
             found => found?,
@@ -169,7 +171,8 @@ impl ShareGroups {
 
     /// Removes the members whose sessions have timed out, and returns them.
     pub fn expire_members(&mut self, env: &mut dyn Environment) -> Vec<MemberKey> {
-        let (now, mut expired) = (env.now(), Vec::new());
+        let now = env.now();
+        let mut expired = Vec::new();
         if self.next_expiry.take_if(|at| *at <= now).is_none() {
             return expired;
         }
@@ -231,7 +234,8 @@ fn validate_heartbeat(request: &ShareGroupHeartbeatRequest) -> Result<(), ShareE
 
 /// Returns the records that bring a member up to date. A new member or a changed assignment raises the group epoch.
 fn heartbeat_records(env: &dyn Environment, group: &ShareGroup, key: &MemberKey, heartbeat: Heartbeat<'_>) -> Vec<ShareRecord> {
-    let (request, known) = (heartbeat.request, group.members.get(&key.member_id));
+    let request = heartbeat.request;
+    let known = group.members.get(&key.member_id);
     let mut topics = request.subscribed_topic_names.or_else(|| Some(known?.metadata.subscribed_topic_names.clone())).unwrap_or_default();
     topics.sort();
     topics.dedup();
@@ -242,7 +246,8 @@ fn heartbeat_records(env: &dyn Environment, group: &ShareGroup, key: &MemberKey,
         client_host: heartbeat.client_host.to_owned(),
         subscribed_topic_names: topics,
     };
-    let (mut records, mut member_epoch) = (Vec::new(), group.epoch);
+    let mut records = Vec::new();
+    let mut member_epoch = group.epoch;
     if known.is_none_or(|member| member.assignment.assigned_partitions != assigned_partitions) {
         member_epoch = group.next_epoch();
         records.push(group_record(&key.group_id, member_epoch));

@@ -107,7 +107,8 @@ pub fn lag(state: &PartitionState, end_offset: i64) -> Option<i64> {
 
 /// Returns the ranges of offsets below `end_offset` that a member may still receive, in order.
 pub fn deliverable(state: &PartitionState, end_offset: i64) -> Vec<Range<i64>> {
-    let (mut ranges, mut from) = (Vec::new(), state.start_offset);
+    let mut ranges = Vec::new();
+    let mut from = state.start_offset;
     for range in &state.ranges {
         if range.delivery_count >= 0 && range.dead_letter_cause == 0 {
             ranges.push(from..range.end_offset.min(end_offset));

@@ -110,11 +110,13 @@ impl SharePartition {
 
     /// Plans an acquisition, lowest offsets first. Returns `None` if the window is full and nothing in it is available.
     pub fn plan(&self, params: &AcquireParams<'_>) -> Option<ReadPlan> {
-        let (end, limit) = (self.window.end(), self.window.start().saturating_add(params.config.locks_max.into()));
+        let end = self.window.end();
+        let limit = self.window.start().saturating_add(params.config.locks_max.into());
         let available = self.window.runs().iter().filter(|run| run.delivery.status == Status::Available);
         let candidates = available.map(|run| (run.offsets.clone(), throttled_len(&run.delivery, params.config)));
         let mut end_max = if end < limit { limit.saturating_add(OVERSHOOT_MAX) } else { end };
-        let (mut planned, mut left) = (None::<Range<i64>>, params.records_max);
+        let mut planned = None::<Range<i64>>;
+        let mut left = params.records_max;
         for (offsets, throttled_len) in candidates.chain((end < limit).then_some((end..limit, None))) {
             if let Some(len) = throttled_len {
                 // Records near the delivery limit (see `throttled_len`) never share an acquisition with others.
@@ -204,7 +206,8 @@ impl SharePartition {
         config: &ShareConfig,
     ) -> Result<i64, ShareError> {
         let only_renews = batches.iter().flat_map(|batch| &batch.acknowledge_types).all(|kind| *kind == RENEW);
-        let (start, mut previous_last) = (self.window.start(), -1);
+        let start = self.window.start();
+        let mut previous_last = -1;
         let batches = batches.iter().filter(|batch| batch.last_offset >= start);
         for batch in batches.clone() {
             // Kafka reports offsets past the window as INVALID_REQUEST, unless the window is empty.

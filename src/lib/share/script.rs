@@ -54,7 +54,8 @@ struct TestEnvironment {
 
 impl World {
     fn run(&mut self, command: &str) -> String {
-        let (words, before) = (Vec::from_iter(command.split(' ')), self.env.log.len());
+        let words = Vec::from_iter(command.split(' '));
+        let before = self.env.log.len();
         if self.set_up(&words) {
             return String::new();
         }
@@ -82,10 +83,12 @@ impl World {
     }
 
     fn at_leader(&mut self, words: &[&str]) -> Result<String, ShareError> {
-        let (now, config) = (self.env.now, self.env.config);
+        let now = self.env.now;
+        let config = self.env.config;
         match *words {
             ["acquire", member, count, ref mode @ ..] => {
-                let (member, is_exact) = (&member.into(), mode == ["exact"]);
+                let member = &member.into();
+                let is_exact = mode == ["exact"];
                 return Ok(self.acquire(&AcquireParams { member, records_max: number(count), is_exact, config: &config }));
             }
             ["ack", member, ref batches @ ..] => {
@@ -109,7 +112,8 @@ impl World {
                         .flat_map(range)
                         .map(|index| (TopicId::ZERO, index as i32))
                 };
-                let (added, forgotten) = (named('+').collect(), named('-').collect());
+                let added = named('+').collect();
+                let forgotten = named('-').collect();
                 let new = self.sessions.update(
                     &key,
                     SessionUpdate { epoch: number(epoch), connection: number(connection), added, forgotten },
@@ -128,7 +132,8 @@ impl World {
 
     fn at_coordinator(&mut self, words: &[&str]) -> Result<String, ShareError> {
         let World { env, groups, partition, .. } = self;
-        let (topic_id, supports_dead_letters) = (topic_id("t"), !env.is_leader_old);
+        let topic_id = topic_id("t");
+        let supports_dead_letters = !env.is_leader_old;
         let operation = |epoch, state| StateOperation {
             group_id: "g".into(),
             topic_id,
@@ -140,7 +145,9 @@ impl World {
         match *words {
             ["heartbeat", member, epoch, ref topics @ ..] => {
                 let subscribed_topic_names = (!topics.is_empty()).then(|| topics.iter().map(|topic| topic.to_string()).collect());
-                let (group_id, member_id, member_epoch) = ("g".into(), member.into(), number(epoch));
+                let group_id = "g".into();
+                let member_id = member.into();
+                let member_epoch = number(epoch);
                 let request = ShareGroupHeartbeatRequest { group_id, member_id, member_epoch, subscribed_topic_names, rack_id: None };
                 let response = groups.heartbeat(env, Heartbeat { request, client_id: "c", client_host: "h" })?;
                 let topics = response.assignment.iter().flat_map(|assignment| &assignment.topic_partitions);

@@ -77,7 +77,8 @@ pub fn records(log: &Log, from: Offset, upto: Offset) -> Vec<(i64, LoggedRecord)
 
 /// Counts how often a `read_committed` consumer sees each transaction, keyed by producer and transaction number.
 fn committed_transactions(log: &Log) -> BTreeMap<(i32, u32), usize> {
-    let (mut open, mut seen) = (BTreeMap::<i64, Vec<(i32, u32)>>::new(), BTreeMap::new());
+    let mut open = BTreeMap::<i64, Vec<(i32, u32)>>::new();
+    let mut seen = BTreeMap::new();
     let mut at = log.start();
     while let Some(slice) = log.read(at, 1 << 16, log.end(), true).expect("a log can be read below its end") {
         for batch in split_batches(&slice.to_vec().expect("reads")) {
@@ -105,7 +106,8 @@ fn committed_transactions(log: &Log) -> BTreeMap<(i32, u32), usize> {
 
 /// The offsets of the records whose transactions end with an abort marker.
 fn aborted_offsets(history: &[(i64, LoggedRecord)]) -> BTreeSet<i64> {
-    let (mut open, mut aborted) = (BTreeMap::<i64, Vec<i64>>::new(), BTreeSet::new());
+    let mut open = BTreeMap::<i64, Vec<i64>>::new();
+    let mut aborted = BTreeSet::new();
     for (offset, logged) in history {
         match (logged.transaction_of, logged.marker) {
             (Some(producer), None) => open.entry(producer).or_default().push(*offset),
@@ -310,7 +312,8 @@ impl Checks {
     pub fn check_final(&mut self, partition: i32, logs: &[(BrokerId, &Log)], idempotent: &BTreeSet<i32>) {
         // A replica may learn the log start offset late, or forget it in a restart.
         let Some((_, first)) = logs.iter().max_by_key(|(_, log)| log.start()) else { return };
-        let (from, retained_from) = (first.start(), self.retained_from(partition));
+        let from = first.start();
+        let retained_from = self.retained_from(partition);
         self.require(Invariant::Durability, from.get() <= retained_from, || {
             format!("partition {partition} begins at {from}, and was to begin at {retained_from}")
         });
@@ -345,7 +348,8 @@ impl Checks {
             let Some((producer, number)) = text.split_once(' ').filter(|_| text.starts_with(|c: char| c.is_ascii_digit())) else {
                 continue;
             };
-            let (producer, number) = (producer.parse().expect("a number"), number.trim_end().parse().expect("a number"));
+            let producer = producer.parse().expect("a number");
+            let number = number.trim_end().parse().expect("a number");
             if idempotent.contains(&producer) {
                 let before = last.insert(producer, number);
                 self.require(Invariant::Idempotence, before < Some(number), || {

@@ -53,7 +53,8 @@ impl ClassicMember {
             if now < *until {
                 return None;
             }
-            (self.in_flight, self.node) = (None, None);
+            self.in_flight = None;
+            self.node = None;
         }
         if now < self.next_at {
             return None;
@@ -61,7 +62,9 @@ impl ClassicMember {
         self.next_at = now + random.u64(20..80);
         if !is_recovering && random.u32(0..150) == 0 {
             // Simulate a crash and a later restart.
-            (self.member, self.state, self.node) = (None, State::Out, None);
+            self.member = None;
+            self.state = State::Out;
+            self.node = None;
             self.next_at = now + random.u64(0..1_500);
             return None;
         }

@@ -98,7 +98,9 @@ impl Producer {
         for pending in self.pending.range_mut(first..) {
             pending.retry_at = retry_at;
             pending.calls.push(self.next_call);
-            let (call, partition, acks) = (self.next_call, self.partition, self.acks);
+            let call = self.next_call;
+            let partition = self.partition;
+            let acks = self.acks;
             self.next_call += 1;
             outgoing.push((partition, Message::Produce { call, partition, bytes: pending.bytes.clone(), acks }));
         }

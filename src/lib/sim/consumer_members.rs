@@ -64,7 +64,8 @@ impl ConsumerMember {
             if now < *until {
                 return None;
             }
-            (self.in_flight, self.node) = (None, None);
+            self.in_flight = None;
+            self.node = None;
         }
         if now < self.next_at {
             return None;

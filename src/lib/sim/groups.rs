@@ -205,7 +205,8 @@ pub fn handle_request(process: &mut Process, from: (i32, u64), request: GroupReq
     let Some(coordinator) = process.coordinator.as_mut() else { return };
     coordinator.last_ticket += 1;
     let ticket = coordinator.last_ticket;
-    let (mut generation, mut offsets) = (None, Vec::new());
+    let mut generation = None;
+    let mut offsets = Vec::new();
     let is_consumer_group = matches!(request, GroupRequest::ConsumerCommit { .. });
     match &request {
         GroupRequest::Sync { generation: of, .. } => generation = Some(*of),

@@ -181,13 +181,17 @@ impl Node {
     }
 
     pub fn stored_state(&self) -> StoredState {
-        let (high_watermarks, log_ends) = (self.checkpointed_high_watermarks.clone(), self.log_ends.clone());
+        let high_watermarks = self.checkpointed_high_watermarks.clone();
+        let log_ends = self.log_ends.clone();
         StoredState { epoch: self.stored_epoch, is_unclean: self.unclean, shutdown: self.shutdown, high_watermarks, log_ends }
     }
 
     pub fn set_stored_state(&mut self, state: StoredState) {
-        (self.stored_epoch, self.unclean, self.shutdown) = (state.epoch, state.is_unclean, state.shutdown);
-        (self.checkpointed_high_watermarks, self.log_ends) = (state.high_watermarks, state.log_ends);
+        self.stored_epoch = state.epoch;
+        self.unclean = state.is_unclean;
+        self.shutdown = state.shutdown;
+        self.checkpointed_high_watermarks = state.high_watermarks;
+        self.log_ends = state.log_ends;
     }
 
     fn tick(&self, now: u64) -> Tick {
@@ -460,9 +464,11 @@ impl Node {
         if !process.is_controller || process.in_flight.is_some() || process.queue.is_empty() {
             return;
         }
-        let (config, fixed) = (&*BROKER_CONFIG, Settings::new());
+        let config = &*BROKER_CONFIG;
+        let fixed = Settings::new();
         let mut image = process.image.clone();
-        let (mut entry, mut replies) = (BytesMut::new(), Vec::new());
+        let mut entry = BytesMut::new();
+        let mut replies = Vec::new();
         let batch = std::mem::take(&mut process.queue);
         for (command, caller) in &batch {
             let mut new_id = || Uuid::from_random(cx.random.u128(..).to_be_bytes());
@@ -512,7 +518,8 @@ impl Node {
                 Output::Restore { index, state } => {
                     process.image = ClusterImage::default();
                     read_records(state).iter().for_each(|record| process.image.apply(record));
-                    (process.applied, applied) = (index, true);
+                    process.applied = index;
+                    applied = true;
                 }
                 Output::Commit { index, term, entry } => {
                     self.apply(index, term, entry, cx);
@@ -635,7 +642,8 @@ impl Node {
 impl Process {
     /// Sends an ISR proposal to the controller. If there is none, the proposal times out.
     fn propose_isr(&mut self, me: BrokerId, proposal: &IsrProposal, cx: &mut NodeContext<'_>) {
-        let (call, partition) = (self.next_call, proposal.index.get());
+        let call = self.next_call;
+        let partition = proposal.index.get();
         self.next_call += 1;
         self.proposals.insert(call, (partition, proposal.leader_epoch, proposal.partition_epoch, cx.now + 250));
         let part = &self.parts[&partition];

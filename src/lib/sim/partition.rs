@@ -138,7 +138,8 @@ pub struct SimPartition {
 impl SimPartition {
     pub fn open(params: OpenParams<'_>, me: BrokerId, tick: Tick, assignment: Assignment, rules: ReplicaConfig) -> SimPartition {
         let OpenParams { node_dir, index, topic, shutdown, high_watermark, expires_tombstones, bug } = params;
-        let (tp, config) = (super::transactions::partition(index), log_config(index, expires_tombstones));
+        let tp = super::transactions::partition(index);
+        let config = log_config(index, expires_tombstones);
         let open_as = RecoveryParams { is_replicated: true, ..RecoveryParams::after(shutdown) };
         let log = Log::open(node_dir.join(dir_name(index)), tp, topic, config, open_as, WALL).expect("recovery succeeds");
         let mut replica = Replica::new(me, tick, assignment, rules, LogOffsets { start: log.start(), high_watermark, end: log.end() });
@@ -166,7 +167,8 @@ impl SimPartition {
 
     /// Whether a coordinator's replay would get through the log without meeting damage.
     pub fn is_readable(&self) -> bool {
-        let (log, mut from) = (self.log(), self.log().start());
+        let log = self.log();
+        let mut from = self.log().start();
         while !log.needs_repair()
             && let Ok(Some(slice)) = log.read(from, usize::MAX, log.end(), true)
         {
@@ -297,11 +299,14 @@ impl SimPartition {
 
     /// Reads the whole partition as a `read_committed` consumer does; `None` if this replica serves no consumers.
     pub fn read_committed(&mut self) -> Option<CommittedRead> {
-        let (mut from, mut records) = (self.log().start(), Vec::new());
+        let mut from = self.log().start();
+        let mut records = Vec::new();
         loop {
             let params = ReadParams { isolation: Isolation::Committed, any_replica: true, ..fetch_params(from, Reader::Consumer) };
             let read = self.driver().fetch(&params).ok()?;
-            let (bytes, mut listed, mut aborting) = (batches_of(&read), read.aborted.unwrap_or_default(), BTreeSet::new());
+            let bytes = batches_of(&read);
+            let mut listed = read.aborted.unwrap_or_default();
+            let mut aborting = BTreeSet::new();
             if bytes.is_empty() {
                 return Some(CommittedRead { end: read.last_stable, records });
             }
@@ -468,7 +473,8 @@ fn log_config(index: i32, expires_tombstones: bool) -> Arc<LogConfig> {
     let compact = is_compacted(index);
     let mut topic = TopicConfig { compact, delete: !compact, segment_bytes: 8 << 10, min_cleanable_dirty_ratio: 0.25, ..DEFAULTS.clone() };
     if index == KEYED_PARTITION && expires_tombstones {
-        (topic.segment_bytes, topic.delete_retention_ms) = (512, 50);
+        topic.segment_bytes = 512;
+        topic.delete_retention_ms = 50;
     } else if compact {
         topic.segment_bytes = 3 << 10;
     }

@@ -77,7 +77,9 @@ impl ShareNode {
 pub fn receive(process: &mut Process, from: i32, message: ShareMessage, tick: Tick, cx: &mut NodeContext<'_>) -> Option<()> {
     match message {
         ShareMessage::Heartbeat => coordinate(process, tick, cx, |coordinator, env| {
-            let (group_id, member_id, subscribed_topic_names) = (GROUP.to_owned(), from.to_string(), Some(vec!["t".to_owned()]));
+            let group_id = GROUP.to_owned();
+            let member_id = from.to_string();
+            let subscribed_topic_names = Some(vec!["t".to_owned()]);
             let request = ShareGroupHeartbeatRequest { group_id, member_id, subscribed_topic_names, ..Default::default() };
             coordinator.groups.expire_members(env);
             let _ = coordinator.groups.heartbeat(env, Heartbeat { request, client_id: "", client_host: "" });
@@ -165,7 +167,8 @@ impl Leader {
         tick: Tick,
         cx: &mut NodeContext<'_>,
     ) -> Option<(Bytes, Vec<AcquiredRecords>)> {
-        let (share, member) = (self.partition.as_mut()?, Arc::from(from.to_string()));
+        let share = self.partition.as_mut()?;
+        let member = Arc::from(from.to_string());
         share.expire_locks(tick.plus_ms(if cx.bug == Some(Bug::LockExpiredEarly) { 50 } else { 0 }), &CONFIG);
         if !batches.is_empty()
             && let Ok(sequence) = share.acknowledge(tick, &member, &batches, &CONFIG)
@@ -202,7 +205,8 @@ fn coordinate(
     cx: &mut NodeContext<'_>,
     step: impl FnOnce(&mut Coordinator, &mut SimEnvironment<'_, '_>),
 ) -> Option<()> {
-    let (epoch, part) = (process.coordinator.as_ref()?.loaded_epoch()?, process.parts.get_mut(&GROUP_PARTITION)?);
+    let epoch = process.coordinator.as_ref()?.loaded_epoch()?;
+    let part = process.parts.get_mut(&GROUP_PARTITION)?;
     part.replica().check_leader(Some(epoch)).ok()?;
     process.share.coordinator.take_if(|coordinator| coordinator.epoch != epoch);
     let coordinator = process.share.coordinator.get_or_insert_with(|| {

@@ -215,7 +215,8 @@ impl Simulation {
                 return Err(Violation { invariant, details: format!("at {now} ms: {details}") });
             }
             if has_recovered {
-                let (scenarios, trace_hash) = (std::mem::take(&mut self.checks.scenarios), self.trace.as_ref().map(Hasher::finish));
+                let scenarios = std::mem::take(&mut self.checks.scenarios);
+                let trace_hash = self.trace.as_ref().map(Hasher::finish);
                 return Ok(Summary {
                     acked_count: self.checks.acked_count(),
                     accepted_count: self.checks.share.confirmed.len(),
@@ -378,7 +379,8 @@ impl Simulation {
 
     fn poll_clients(&mut self) {
         self.create_topic();
-        let (now, may_begin) = (self.now, !self.is_recovering && self.metadata.image.topic("t").is_some());
+        let now = self.now;
+        let may_begin = !self.is_recovering && self.metadata.image.topic("t").is_some();
         let mut outgoing: Vec<(i32, Outgoing, Option<i32>)> = Vec::new();
         for producer in &mut self.producers {
             let id = producer.id;
@@ -573,7 +575,8 @@ impl Simulation {
         self.kill(node);
         self.nodes_with_data_loss.insert(node);
         let sim_node = self.nodes.get_mut(&node).expect("a node");
-        (sim_node.unclean, sim_node.shutdown) = (true, Shutdown::PowerLost);
+        sim_node.unclean = true;
+        sim_node.shutdown = Shutdown::PowerLost;
         sim_node.disk.lose_power(&mut self.random);
         for at in sim_node.log_ends.keys() {
             tear_log(&sim_node.dir.join(dir_name(*at)), &mut self.random);
@@ -591,7 +594,9 @@ impl Simulation {
     fn heal(&mut self) {
         self.is_recovering = true;
         self.blocked_links.clear();
-        (self.loss_percent, self.delay_ms_max, self.late_permille) = (0, 3, 0);
+        self.loss_percent = 0;
+        self.delay_ms_max = 3;
+        self.late_permille = 0;
         for node in self.nodes.values() {
             node.disk.set_full(false);
         }

@@ -68,7 +68,10 @@ fn invariants_hold_4_of_4() {
 
 /// Runs every fourth seed, so that four threads can share the range.
 fn check_seeds(first: usize) {
-    let (mut failures, mut acked, mut count, mut reached) = (Vec::new(), 0, 0, BTreeMap::<Scenario, u32>::new());
+    let mut failures = Vec::new();
+    let mut acked = 0;
+    let mut count = 0;
+    let mut reached = BTreeMap::<Scenario, u32>::new();
     for seed in seeds().skip(first).step_by(4) {
         count += 1;
         match run(seed, None) {
@@ -97,7 +100,8 @@ fn node_registers_again_after_a_delayed_registration() {
 
 #[test]
 fn storage_faults_are_repaired() {
-    let (mut failures, mut repairs_count) = (Vec::new(), 0);
+    let mut failures = Vec::new();
+    let mut repairs_count = 0;
     for seed in if seeds() == DEFAULT_SEEDS { 0..40 } else { seeds() } {
         match catch_unwind(|| Simulation::new(seed, None).with_storage_faults().run()) {
             Ok(Ok(summary)) => repairs_count += summary.repairs_count,
@@ -112,7 +116,8 @@ fn storage_faults_are_repaired() {
 
 #[test]
 fn stale_replicas_change_no_data() {
-    let (mut failures, mut reached) = (Vec::new(), BTreeMap::<Scenario, u32>::new());
+    let mut failures = Vec::new();
+    let mut reached = BTreeMap::<Scenario, u32>::new();
     for seed in if seeds() == DEFAULT_SEEDS { 0..40 } else { seeds() } {
         match run_with_stale_replicas(seed, None) {
             Ok(summary) => summary.scenarios.into_iter().for_each(|scenario| *reached.entry(scenario).or_default() += 1),

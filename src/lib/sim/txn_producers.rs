@@ -126,7 +126,8 @@ impl TxnProducer {
             }
             ProducerState::Ready(_) => unreachable!("it has just started a transaction"),
         };
-        let (call, id) = (self.call(None), self.id.to_string().into());
+        let call = self.call(None);
+        let id = self.id.to_string().into();
         vec![(TXN_PARTITION, Message::Txn { call, id, request })]
     }
 
@@ -142,7 +143,8 @@ impl TxnProducer {
         batches.remove(&partition);
         if batches.is_empty() {
             let ending = if random.u32(0..3) == 0 { TxnResult::Abort } else { TxnResult::Commit };
-            (self.state, self.next_at) = (ProducerState::Ending(*producer, ending), now);
+            self.state = ProducerState::Ending(*producer, ending);
+            self.next_at = now;
         }
     }
 

@@ -129,7 +129,8 @@ impl GroupState {
 
     /// Explains a lag that is unknown or partial.
     fn warn_about_lag(&self, lags: &LagSnapshot, reporter: &dyn Reporter) {
-        let (name, total) = (&self.info.group, self.total_lag(lags));
+        let name = &self.info.group;
+        let total = self.total_lag(lags);
         let mut past_end = self.committed.iter().filter_map(|(tp, at)| Some((tp, at.offset, lags.end_before(tp, at.offset)?)));
         if let Some((tp, offset, end)) = past_end.next() {
             let others = match past_end.count() {

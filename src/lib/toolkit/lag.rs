@@ -54,7 +54,8 @@ impl LagSnapshot {
             admin.list_offsets(&latest, Isolation::ReadUncommitted),
             Watermarks::fetch(&best_effort, &others, Isolation::ReadCommitted)
         );
-        let (ends, other_partitions) = (ends?, other_partitions.unwrap_or_default());
+        let ends = ends?;
+        let other_partitions = other_partitions.unwrap_or_default();
         let high_watermarks = high_watermarks?.into_iter().filter_map(|(tp, listed)| Some((tp, listed.ok()?.offset?))).collect_map();
         let is_there = |tp: &TopicPartition| cluster.partition(tp).is_some() || topic_error(cluster, tp).is_some();
         let unavailable = tps.iter().filter(|tp| is_there(tp) && ends.of(tp).is_none()).cloned().collect();

@@ -44,13 +44,15 @@ impl Watermarks {
     /// Fetches the offsets. The end is the high watermark, or the last stable offset with `read_committed`.
     pub async fn fetch(admin: &Admin, tps: &[TopicPartition], isolation: Isolation) -> Result<Watermarks, ClientError> {
         let request = |spec| tps.iter().map(|tp| (tp.clone(), spec)).collect::<Vec<_>>();
-        let (starts, ends) = (request(OffsetSpec::Earliest), request(OffsetSpec::Latest));
+        let starts = request(OffsetSpec::Earliest);
+        let ends = request(OffsetSpec::Latest);
         let (starts, ends) = tokio::try_join!(admin.list_offsets(&starts, isolation), admin.list_offsets(&ends, isolation))?;
         let mut read = Watermarks::default();
         for ((tp, start), (_, end)) in starts.into_iter().zip(ends) {
             match (start, end) {
                 (Ok(start), Ok(end)) => {
-                    let (start, end) = (start.offset.unwrap_or_default(), end.offset.unwrap_or_default());
+                    let start = start.offset.unwrap_or_default();
+                    let end = end.offset.unwrap_or_default();
                     read.known.insert(tp, (start, end.max(start)));
                 }
                 (Err(error), _) | (Ok(_), Err(error)) => read.failed.push((tp, error)),
@@ -148,7 +150,8 @@ pub fn warn_discontinuity(reporter: &dyn Reporter, fetched: &Fetched, end: Optio
 
 /// Warns about offsets before `end` that were deleted before they were read.
 pub fn warn_skipped(reporter: &dyn Reporter, tp: &TopicPartition, skipped: Range<Offset>, end: Option<Offset>) {
-    let (first, behind) = (skipped.start, end.map_or(skipped.end, |end| end.min(skipped.end)));
+    let first = skipped.start;
+    let behind = end.map_or(skipped.end, |end| end.min(skipped.end));
     if first < behind {
         reporter.warn(&format!("{tp}: offset {first} was deleted before it was read; skipping to offset {behind}"));
     }
@@ -210,7 +213,8 @@ mod tests {
             (OffsetExpr::Time(5), None),
             (OffsetExpr::Stored, None),
         ] {
-            let (start, end) = (Offset::new(10).unwrap(), Offset::new(20).unwrap());
+            let start = Offset::new(10).unwrap();
+            let end = Offset::new(20).unwrap();
             assert_eq!(resolve_within(expr, start, end).map(|offset| offset.get()), expected, "{expr:?}");
         }
     }

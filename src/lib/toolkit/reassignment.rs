@@ -132,7 +132,8 @@ mod tests {
             ids(&[1, 2, 3, 4]).into_iter().zip(["a", "a", "b", "b"]).map(|(id, rack)| Host { id, rack: Some(rack), is_active: true });
         let held = ids(&[1, 1, 1, 1, 1, 2, 3, 3, 3, 4, 4]);
         let mut placement = Placement::new(hosts, held.chunks(1));
-        let (replicas, in_sync) = (ids(replicas), ids(in_sync));
+        let replicas = ids(replicas);
+        let in_sync = ids(in_sync);
         let current = CurrentReplicas { replicas: &replicas, in_sync: &in_sync, leader: replicas.first().copied() };
         let chosen = choose(&mut placement, current, count, &ids(allowed).into_iter().collect());
         assert_eq!(chosen, expected.map(ids), "{replicas:?} to {count} of {allowed:?}");
@@ -164,7 +165,8 @@ mod tests {
 
     /// Adds a second replica to single-replica partitions on `leaders` and returns the chosen brokers.
     fn seconds(brokers: &[i32], leaders: &[i32]) -> Vec<i32> {
-        let (brokers, leaders) = (ids(brokers), ids(leaders));
+        let brokers = ids(brokers);
+        let leaders = ids(leaders);
         let mut placement = Placement::new(brokers.iter().map(|id| Host { id: *id, rack: None, is_active: true }), leaders.chunks(1));
         let second = |replicas| {
             let current = CurrentReplicas { replicas, in_sync: replicas, leader: replicas.first().copied() };

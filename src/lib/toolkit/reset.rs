@@ -154,7 +154,8 @@ impl ResetPlan {
 
     /// Stores the new offsets and returns each partition's result. Every successful partition is in [`Self::offsets`].
     pub async fn apply(&self, admin: &Admin, reporter: &dyn Reporter) -> Result<CommitResults, ClientError> {
-        let (group, committed) = (&self.group.info.group, &self.group.committed);
+        let group = &self.group.info.group;
+        let committed = &self.group.committed;
         if self.group.info.kind == GroupKind::Share {
             return admin.alter_share_group_offsets(group, &Vec::from_iter(self.offsets.clone())).await;
         }

@@ -42,7 +42,8 @@ impl RetentionCheck {
         let kept = self.0.entry(key.clone()).or_default();
         *kept = fetch(to);
         let ms = kept.take_if(is_expired).filter(|ms| from.and_then(fetch).is_none_or(|source_ms| *ms < source_ms))?;
-        let (target, time) = (to.1, format_time(oldest.0));
+        let target = to.1;
+        let time = format_time(oldest.0);
         Some(format!(
             "'{target}' has retention.ms={ms} and may soon delete records with timestamps as old as {time}; set \
              retention.ms=-1 to keep them"

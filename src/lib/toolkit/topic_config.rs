@@ -77,7 +77,8 @@ pub fn lower_limits<'a>(
 ) -> impl Iterator<Item = (&'a ConfigEntry, &'a str, &'a str)> {
     let acts = |entry: &&ConfigEntry| !entry.name.starts_with("retention.") || policy_of(targets).contains("delete");
     targets.iter().filter(acts).filter_map(|entry| {
-        let (target, source) = (entry.value.as_deref()?, value_in(sources, &entry.name)?);
+        let target = entry.value.as_deref()?;
+        let source = value_in(sources, &entry.name)?;
         retains_less(policy_of(sources), &entry.name, target, source).then_some((entry, target, source))
     })
 }
@@ -87,7 +88,8 @@ pub fn lower_defaults(before: &Settings, after: &Settings) -> Vec<String> {
     let none = Settings::new();
     let lowered = crate::config::keys(Scope::Topic).filter_map(|key| {
         let value = |fixed| Some(Layers { node: &none, cluster: &none, fixed }.own(key, &none)?.to_string());
-        let (was, is) = (value(before)?, value(after)?);
+        let was = value(before)?;
+        let is = value(after)?;
         // Any topic may be compacted.
         retains_less("compact", key.name, &is, &was).then(|| format!("{}={is} (was {was})", key.name))
     });
@@ -113,7 +115,8 @@ pub fn try_describe<'a>(endpoint: Endpoint<'_>, topics: impl IntoIterator<Item =
 
 /// Returns whether `op` could delete records. An unknown resulting value counts as lower.
 pub fn may_retain_less(policy: &str, entry: &ConfigEntry, op: &AlterOp) -> bool {
-    let (name, is) = (entry.name.as_str(), entry.value.as_deref().unwrap_or_default());
+    let name = entry.name.as_str();
+    let is = entry.value.as_deref().unwrap_or_default();
     value_after(entry, op).map_or(acts_under(policy, name), |to| retains_less(policy, name, &to, is))
 }
 

@@ -52,7 +52,8 @@ pub async fn set_password(
 
 /// Deletes a user's credential for one mechanism or for all, and returns the mechanisms that had one.
 pub async fn delete(admin: &Admin, user: &str, only: Option<Mechanism>, dry_run: bool) -> Result<Vec<Mechanism>, ToolError> {
-    let (existing, mut removed) = (fetch_credentials(admin, user).await?, Vec::new());
+    let existing = fetch_credentials(admin, user).await?;
+    let mut removed = Vec::new();
     let has = |mechanism: Mechanism| existing.iter().any(|existing| existing.mechanism == mechanism);
     let wanted = only.map_or(Mechanism::ALL.to_vec(), |only| vec![only]);
     for (index, &mechanism) in wanted.iter().enumerate() {

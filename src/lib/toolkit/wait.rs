@@ -114,14 +114,16 @@ impl GroupWait {
 
     /// Waits until the group exists and meets the conditions, or until the timeout.
     pub async fn run(&mut self, client: &Client, timeout: Duration, reporter: &dyn Reporter) -> Result<Missing, ClientError> {
-        let (mut consumer, mut is_first) = (Consumer::new(client), true);
+        let mut consumer = Consumer::new(client);
+        let mut is_first = true;
         poll(timeout, async || self.check(&mut consumer, std::mem::take(&mut is_first), reporter).await).await
     }
 
     async fn check(&mut self, consumer: &mut Consumer, is_first: bool, reporter: &dyn Reporter) -> Result<Missing, ClientError> {
         let client = consumer.client().clone();
         let group = GroupState::fetch(&client.admin(), &self.group).await?;
-        let (state, mut missing) = (group.info.state.as_str(), Vec::new());
+        let state = group.info.state.as_str();
+        let mut missing = Vec::new();
         self.members = group.info.members.len();
         if let Some(wanted) = self.wanted_members.filter(|wanted| *wanted != self.members || !["Stable", "Empty"].contains(&state)) {
             missing.push(format!("it has {} of {} and its state is {state}", self.members, count_of(wanted as u64, "member")));
@@ -153,7 +155,9 @@ impl GroupWait {
         topics: &[TopicName],
         reporter: &dyn Reporter,
     ) -> Result<Missing, ClientError> {
-        let (client, mut missing, mut tps) = (consumer.client().clone(), Vec::new(), Vec::new());
+        let client = consumer.client().clone();
+        let mut missing = Vec::new();
+        let mut tps = Vec::new();
         for topic in topics {
             match client.refresh_topic(topic, false).await {
                 Ok(info) => tps.extend(info.partitions.iter().map(|partition| info.tp(partition))),
@@ -169,7 +173,8 @@ impl GroupWait {
         }
         let written = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?.require_all()?;
         let stable = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadCommitted).await?.require_all()?;
-        let (mut behind, mut unread) = (Vec::new(), Ranges::new());
+        let mut behind = Vec::new();
+        let mut unread = Ranges::new();
         for tp in tps {
             let (Some((start, end)), Some((_, stable_end))) = (written.of(&tp), stable.of(&tp)) else { continue };
             let target = end.min(*self.targets.entry(tp.clone()).or_insert(end));

@@ -93,7 +93,8 @@ const ASCII_CLASSES: [(char, &str); 6] =
 /// - A `{` that starts no repetition must be escaped.
 /// - Inside `[…]`, it treats `[`, `&&`, `~~`, `--` and a `-` after `\w` specially.
 fn translate(pattern: &str) -> String {
-    let (mut out, mut rest) = (String::with_capacity(pattern.len()), pattern);
+    let mut out = String::with_capacity(pattern.len());
+    let mut rest = pattern;
     while let Some(c) = rest.chars().next() {
         if let Some(quoted) = rest.strip_prefix("\\Q") {
             let (literal, after) = quoted.split_once("\\E").unwrap_or((quoted, ""));

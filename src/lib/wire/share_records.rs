@@ -69,7 +69,8 @@ impl ShareRecord {
 
     /// Returns `None` for a record of another type.
     pub fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<ShareRecord>, DecodeError> {
-        let (v, key) = (Version { number: 0, flexible: false }, &mut Reader::new(key.clone()));
+        let v = Version { number: 0, flexible: false };
+        let key = &mut Reader::new(key.clone());
         Ok(Some(match i16::get(v, key)? {
             GROUP => ShareRecord::Group(Wire::get(v, key)?, decode_value(value)?),
             MEMBER => ShareRecord::Member(Wire::get(v, key)?, decode_value(value)?),
@@ -82,7 +83,8 @@ impl ShareRecord {
 
 fn decode_value<T: Wire>(bytes: Option<&Bytes>) -> Result<Option<T>, DecodeError> {
     let Some(bytes) = bytes else { return Ok(None) };
-    let (v, input) = (Version { number: 0, flexible: true }, &mut Reader::new(bytes.clone()));
+    let v = Version { number: 0, flexible: true };
+    let input = &mut Reader::new(bytes.clone());
     match i16::get(v, input)? {
         0 => T::get(v, input).map(Some),
         version => Err(DecodeError::UnsupportedVersion { api: "__consumer_offsets", version }),

@@ -73,7 +73,8 @@ fn failures_name_the_cause_and_hide_the_output() {
     let list = format!("topic list -b {} {SCRAM}", node.address());
     thread::scope(|scope| {
         for (script, flags, code, expected) in cases {
-            let (user, list) = (User::new(), &list);
+            let user = User::new();
+            let list = &list;
             user.install("vault", script);
             scope.spawn(move || user.run(&format!("{list} --password-command 'vault s3cret' {flags}")).assert_failure(code, &[expected]));
         }

@@ -55,7 +55,8 @@ impl Presigned {
         let pair = |name: &str| Some(format!("{name}={}", self.0.get(&name.to_lowercase())?.chars().map(encode).collect::<String>()));
         let query = Vec::from_iter(names.split(' ').filter_map(pair)).join("&");
         let request = ["GET", "/", &query, &format!("host:{}", self.0["host"]), "", "host", &sha256("")].join("\n");
-        let (time, scope) = (&self.0["x-amz-date"], self.0["x-amz-credential"].split_once('/').unwrap().1);
+        let time = &self.0["x-amz-date"];
+        let scope = self.0["x-amz-credential"].split_once('/').unwrap().1;
         let key = scope.split('/').fold(format!("AWS4{secret}").into_bytes(), mac);
         let constants = ["action", "x-amz-algorithm", "x-amz-expires", "x-amz-signedheaders"].map(|name| self.0[name].as_str());
         constants == ["kafka-cluster:Connect", "AWS4-HMAC-SHA256", "900", "host"]
@@ -76,7 +77,8 @@ struct MockMsk {
 impl MockMsk {
     fn start(session_lifetime_ms: i64) -> MockMsk {
         let msk = MockMsk { proxy: ProxiedNode::advertising(Some(&format!("{HOST}:9098"))), accepted: Arc::default() };
-        let (accepted, mechanism) = (Arc::clone(&msk.accepted), Arc::<Mutex<String>>::default());
+        let accepted = Arc::clone(&msk.accepted);
+        let mechanism = Arc::<Mutex<String>>::default();
         let requested = Arc::clone(&mechanism);
         msk.proxy.mock_with(move |request: SaslHandshakeRequest| {
             *requested.lock().unwrap() = request.mechanism;
@@ -95,10 +97,12 @@ impl MockMsk {
             let age = jiff::Timestamp::now().duration_since(signed_at.to_zoned(jiff::tz::TimeZone::UTC).unwrap().timestamp());
             let token = request.0.get("x-amz-security-token").map_or("-", String::as_str);
             if !request.is_signed_with("s3cret") || !(0..900).contains(&age.as_secs()) {
-                let (error_code, error_message) = (ErrorCode::SaslAuthenticationFailed.code(), Some(format!("Access denied for {token}")));
+                let error_code = ErrorCode::SaslAuthenticationFailed.code();
+                let error_message = Some(format!("Access denied for {token}"));
                 return Some(SaslAuthenticateResponse { error_code, error_message, ..<_>::default() });
             }
-            let (scope, mechanism) = (Vec::from_iter(request.0["x-amz-credential"].split('/')), mechanism.lock().unwrap());
+            let scope = Vec::from_iter(request.0["x-amz-credential"].split('/'));
+            let mechanism = mechanism.lock().unwrap();
             accepted.lock().unwrap().insert(format!("{mechanism} {} {} {} {token}", scope[0], scope[2], request.0["host"]));
             Some(SaslAuthenticateResponse { auth_bytes: auth_bytes.into(), session_lifetime_ms, ..<_>::default() })
         });
@@ -158,7 +162,8 @@ fn the_verifier_agrees_with_the_signers_of_aws() {
 
 #[test]
 fn both_mechanisms_work_from_a_file_and_from_a_profile() {
-    let (user, msk) = (User::new(), MockMsk::start(0));
+    let user = User::new();
+    let msk = MockMsk::start(0);
     user.write("line", "a");
     for (properties, expected) in
         [(IAM, format!("AWS_MSK_IAM ENV eu-west-1 {HOST}")), (OAUTH, "OAUTHBEARER ENV eu-west-1 kafka.eu-west-1.amazonaws.com".to_owned())]
@@ -174,7 +179,8 @@ fn both_mechanisms_work_from_a_file_and_from_a_profile() {
 
 #[test]
 fn credentials_and_the_region_come_from_the_first_source() {
-    let (user, msk) = (User::new(), MockMsk::start(0));
+    let user = User::new();
+    let msk = MockMsk::start(0);
     let section = |name: &str| format!("[{name}] # a comment\naws_access_key_id = {name}\nAWS_SECRET_ACCESS_KEY=s3cret\n");
     user.write(".aws/credentials", &["default", "work", "role"].map(section).concat());
     user.write(".aws/config", "[profile role]\nrole_arn = arn:role\nsource_profile = role\n");
@@ -239,7 +245,8 @@ fn the_connection_rate_limit_is_waited_out() {
 #[test]
 fn failures_name_the_cause_and_the_fix() {
     let msk = MockMsk::start(0);
-    let (sso, expired) = ("echo 'Token has expired and refresh failed' >&2; exit 255", print_credentials("OLD", -3600));
+    let sso = "echo 'Token has expired and refresh failed' >&2; exit 255";
+    let expired = print_credentials("OLD", -3600);
     let wrong_keys = "AWS_ACCESS_KEY_ID=A AWS_SECRET_ACCESS_KEY=wrong-s3cret AWS_SESSION_TOKEN=s3cret AWS_REGION=us-east-1";
     let cases = [
         ("", "", "", "", 1, ["the command 'aws': cannot run it", "set AWS_ACCESS_KEY_ID"]),
@@ -266,11 +273,13 @@ fn failures_name_the_cause_and_the_fix() {
 
 #[test]
 fn a_tail_refreshes_its_credentials_without_being_rejected() {
-    let (user, msk) = (User::new(), MockMsk::start(1000));
+    let user = User::new();
+    let msk = MockMsk::start(1000);
     let flags = msk.flags(&user, IAM);
     let produce = |line: &[u8]| ok(&msk.proxy.node, &["produce", "t", "--address-map", &format!("*={}", msk.proxy.node.address())], line);
     produce(b"before\n");
-    let (first, second) = (print_credentials("FIRST", 4), print_credentials("SECOND", 3600));
+    let first = print_credentials("FIRST", 4);
+    let second = print_credentials("SECOND", 3600);
     user.install("aws", &format!("if [ $(wc -l < runs) = 1 ]; then {first}; else {second}; fi"));
     let mut tail = until("short-lived credentials arrive in time", TEST_TIMEOUT, || {
         user.take_runs();

@@ -19,7 +19,8 @@ fn authorizations(server: &MockServer) -> Vec<String> {
 
 #[test]
 fn a_token_is_reused_until_the_registry_rejects_it() {
-    let (user, issuer) = (User::new(), issuer());
+    let user = User::new();
+    let issuer = issuer();
     let registry =
         MockServer::start(None, |count, _| if count == 1 { ("401 Unauthorized", String::new()) } else { ("200 OK", "[]".to_owned()) });
     let oauth =
@@ -33,7 +34,9 @@ fn a_token_is_reused_until_the_registry_rejects_it() {
 
 #[test]
 fn the_registry_inherits_the_token_source_of_the_brokers() {
-    let (user, issuer, registry) = (User::new(), issuer(), MockServer::start(None, |_, _| ("200 OK", SCHEMA.to_owned())));
+    let user = User::new();
+    let issuer = issuer();
+    let registry = MockServer::start(None, |_, _| ("200 OK", SCHEMA.to_owned()));
     user.install("vault", "echo s3cret");
     let get = format!("schema get id:1 -b 127.0.0.1:1 --registry {} --password-command vault", registry.url);
     let get = format!("{get} -X bearer.auth.credentials.source=SASL_OAUTHBEARER_INHERIT");
@@ -46,7 +49,9 @@ fn the_registry_inherits_the_token_source_of_the_brokers() {
 
 #[test]
 fn client_credentials_go_only_to_their_own_token_endpoint() {
-    let (user, issuer, registry) = (User::new(), issuer(), MockServer::start(None, |_, _| ("200 OK", SCHEMA.to_owned())));
+    let user = User::new();
+    let issuer = issuer();
+    let registry = MockServer::start(None, |_, _| ("200 OK", SCHEMA.to_owned()));
     let other = MockServer::start(None, |_, _| ("401 Unauthorized", r#"{"error":"invalid_client"}"#.to_owned()));
     user.write("file", &format!("schema.registry.url={}\nbearer.auth.issuer.endpoint.url={}\n{CLIENT}", registry.url, issuer.url));
     user.write("other", &format!("schema.registry.bearer.auth.issuer.endpoint.url={}", other.url));

@@ -95,7 +95,8 @@ fn a_file_that_reads_local_files_is_reported_with_the_destination() {
     let node = Node::start();
     let user = User::new();
     let registry = registry();
-    let (brokers, url) = (node.address(), registry.url.as_str());
+    let brokers = node.address();
+    let url = registry.url.as_str();
     user.write("token", "s3cret");
     let token = user.0.path("token").display().to_string();
     let providers = "config.providers=dir\nconfig.providers.dir.class=DirectoryConfigProvider";

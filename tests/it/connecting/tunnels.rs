@@ -68,7 +68,9 @@ fn read_target(client: &mut TcpStream) -> io::Result<String> {
 fn cluster(user: &User, advertised: &[&str]) -> (Vec<Node>, Vec<Port>) {
     let ports: Vec<Port> = advertised.iter().map(|_| Port::free()).collect();
     let start = |(index, advertised): (usize, &&str)| {
-        let (id, own, voter) = (index + 1, ports[index].address(), ports[0].address());
+        let id = index + 1;
+        let own = ports[index].address();
+        let voter = ports[0].address();
         let flags = format!("--node-id {id} --internal-listen {own} --peers 1@{voter} --advertise {advertised} --set {LONG_SESSION}");
         let secret = ("KLOG_CLUSTER_SECRET", "a secret for these tests");
         Node::open_with_env(&user.0.path(&format!("node-{id}")), &Vec::from_iter(flags.split(' ')), secret)
@@ -88,7 +90,8 @@ fn use_every_broker(user: &User, flags: &str) {
 
 #[test]
 fn three_brokers_are_reachable_only_through_the_proxy() {
-    let (user, names) = (User::new(), ["kafka-1.invalid:9092", "kafka-2.invalid:9092", "kafka-3.invalid:9092"]);
+    let user = User::new();
+    let names = ["kafka-1.invalid:9092", "kafka-2.invalid:9092", "kafka-3.invalid:9092"];
     let (nodes, _ports) = cluster(&user, &names);
     let proxy = SocksProxy::start(&Vec::from_iter(names.into_iter().zip(nodes.iter().map(Node::address))));
     let flags = format!("-b {} --proxy {}", names[0], proxy.url);
@@ -108,7 +111,8 @@ fn three_brokers_are_reachable_only_through_the_proxy() {
     });
     assert!(page.1.contains(" --proxy socks5:"), "the command bar repeats the flag: {}", page.1);
 
-    let (mut config, mut options) = (ClientConfig::new(names[1]), ConnectOptions::default());
+    let mut config = ClientConfig::new(names[1]);
+    let mut options = ConnectOptions::default();
     options.set(&mut config, "proxy.url", &proxy.url).unwrap();
     let client = tokio::runtime::Runtime::new().unwrap().block_on(Client::connect_with(config, &options));
     assert_eq!(client.unwrap().cluster().brokers.len(), 3);
@@ -116,8 +120,12 @@ fn three_brokers_are_reachable_only_through_the_proxy() {
 
 #[test]
 fn proxy_errors_name_the_side_that_failed() {
-    let (user, proxy, closed, other) = (User::new(), SocksProxy::start(&[]), Port::free(), TcpListener::bind("127.0.0.1:0").unwrap());
-    let (down, not_socks) = (format!("socks5://{}", closed.address()), format!("socks5://{}", other.local_addr().unwrap()));
+    let user = User::new();
+    let proxy = SocksProxy::start(&[]);
+    let closed = Port::free();
+    let other = TcpListener::bind("127.0.0.1:0").unwrap();
+    let down = format!("socks5://{}", closed.address());
+    let not_socks = format!("socks5://{}", other.local_addr().unwrap());
     thread::spawn(move || {
         for mut client in other.incoming().flatten() {
             let _ = client.write_all(b"HTTP/1.1 400").and_then(|()| client.read_to_end(&mut Vec::new()));
@@ -158,7 +166,8 @@ fn the_proxy_carries_http_and_https_to_the_registry_and_the_token_endpoint() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn three_brokers_are_mapped_and_a_shared_address_is_rejected() {
     // As in Kubernetes, the brokers share a port. Nothing listens on it.
-    let (user, names) = (User::new(), ["127.0.0.2:1", "127.0.0.3:1", "127.0.0.4:1"]);
+    let user = User::new();
+    let names = ["127.0.0.2:1", "127.0.0.3:1", "127.0.0.4:1"];
     let (nodes, _ports) = cluster(&user, &names);
     let [one, two, three] = [0, 1, 2].map(|index| nodes[index].address());
     // The most specific entry wins, wherever it stands.
@@ -182,7 +191,8 @@ fn three_brokers_are_mapped_and_a_shared_address_is_rejected() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn the_suggested_map_works() {
-    let (user, node) = (User::new(), Node::start_with(&["--advertise", "127.0.0.2:1"]));
+    let user = User::new();
+    let node = Node::start_with(&["--advertise", "127.0.0.2:1"]);
     let create = format!("topic create t -b {}", node.address());
     let stderr = user.run(&create).assert_failure(1, &["cannot connect to 127.0.0.2:1"]).stderr;
     user.ok(&format!("{create} {}", stderr.split_once(": try ").unwrap().1.lines().next().unwrap()));
@@ -194,9 +204,11 @@ fn the_suggested_map_works() {
 
 #[test]
 fn a_local_cluster_is_not_mistaken_for_the_one_behind_a_tunnel() {
-    let (user, remote) = (User::new(), Node::start());
+    let user = User::new();
+    let remote = Node::start();
     let up = user.0.cluster("up -d -n 1 --port auto --sasl plain").assert_success().stdout;
-    let (local, home) = (up.trim(), format!("XDG_DATA_HOME={}", user.0.dir.path().display()));
+    let local = up.trim();
+    let home = format!("XDG_DATA_HOME={}", user.0.dir.path().display());
     let proxy = SocksProxy::start(&[(local, remote.address()), (remote.address(), remote.address())]);
     // The remote broker would reject the local cluster's SASL handshake.
     user.ok(&format!("{home} topic create t -b {local} --proxy {}", proxy.url));

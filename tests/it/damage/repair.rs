@@ -208,7 +208,8 @@ fn any_damage_to_any_file_of_one_replica_loses_no_record() {
         let mut files = harm::files_in(&cluster.data(1).join([&PARTITIONS[..], &["", "klog-quorum"]].concat()[seed % 7]));
         files.retain(|file| seed % 14 >= 5 || file.extension() == Some("log".as_ref()));
         let file = rng.choice(files).unwrap();
-        let (original, what) = (fs::read(&file).unwrap(), format!("seed {seed}: {}", harm::harm(&file, &mut rng)));
+        let original = fs::read(&file).unwrap();
+        let what = format!("seed {seed}: {}", harm::harm(&file, &mut rng));
         let started = cluster.sandbox.command(&["cluster", "start", "1"]).output().unwrap();
         let is_newer = || cluster.sandbox.run(&format!("log verify {}", cluster.data(1).display())).stderr.contains("newer version");
         if !started.status.success() || is_newer() {
@@ -243,10 +244,12 @@ fn status_shows_damage_until_the_good_copy_is_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_is_not_ready_while_it_waits_for_a_good_copy() {
-    let (mut nodes, sandbox) = (InProcessCluster::prepare(3, &[], "127.0.0.1"), Sandbox::new());
+    let mut nodes = InProcessCluster::prepare(3, &[], "127.0.0.1");
+    let sandbox = Sandbox::new();
     nodes.http = Some("127.0.0.1:0".to_owned());
     nodes.start_prepared(1..=3).await;
-    let (address, http) = (nodes.server(1).address(), nodes.server(1).http_address().unwrap().to_string());
+    let address = nodes.server(1).address();
+    let http = nodes.server(1).http_address().unwrap().to_string();
     fs::write(sandbox.path("line"), "a").unwrap();
     sandbox.run(&format!("topic create t --assign 1:2 -b {address}")).assert_success();
     sandbox.run(&format!("produce t -b {address} -l {}", sandbox.path("line").display())).assert_success();
@@ -274,7 +277,8 @@ fn single_node() -> tempfile::TempDir {
 fn without_a_good_copy_the_rest_is_served_until_the_loss_is_accepted() {
     for (base, intact, left) in [(0, "3", "345678"), (3, "6", "012678"), (6, "0", "012345")] {
         let data = single_node();
-        let (dir, name) = (data.path().join("t-0"), format!("{base:020}.log"));
+        let dir = data.path().join("t-0");
+        let name = format!("{base:020}.log");
         fs::remove_file(dir.join(&name)).unwrap();
         let mut node = Node::open(data.path(), &["--http", "127.0.0.1:0"]);
         node.wait_for_log(&format!("{name}: the file is missing; offsets {base} to {} are affected", base + 2));
@@ -295,7 +299,8 @@ fn without_a_good_copy_the_rest_is_served_until_the_loss_is_accepted() {
 
 #[test]
 fn a_file_from_a_newer_version_is_reported_and_left_alone() {
-    let (data, sandbox) = (single_node(), Sandbox::new());
+    let data = single_node();
+    let sandbox = Sandbox::new();
     let manifest = format!("klog-manifest 9\ncrc32c {}\n", crc_fast::crc32_iscsi(b"klog-manifest 9\n"));
     for (name, newer) in [
         ("meta.properties", "version=9\n"),

@@ -152,7 +152,8 @@ fn a_registry_that_ignores_acls_warns_at_startup() {
 
 #[test]
 fn flags_that_cannot_work_are_rejected() {
-    let (node, sandbox) = (broker(), Sandbox::new());
+    let node = broker();
+    let sandbox = Sandbox::new();
     let serve = format!("schema serve --listen 127.0.0.1:0 -b {}", node.address());
     let sasl = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X sasl.password=b";
     for (words, code, message) in [
@@ -189,7 +190,9 @@ fn a_read_only_instance_follows_the_topic_and_changes_nothing() {
 
 #[test]
 fn the_registry_serves_https() {
-    let (certificate, key, sandbox) = (format!("{TLS}/localhost.pem"), format!("{TLS}/localhost-key.pem"), Sandbox::new());
+    let certificate = format!("{TLS}/localhost.pem");
+    let key = format!("{TLS}/localhost-key.pem");
+    let sandbox = Sandbox::new();
     let embedded = ["--registry-listen", "127.0.0.1:0", "--registry-tls-cert", &certificate, "--registry-tls-key", &key];
     let node = Node::start_with(&[&embedded[..], &["--set", ONE_COORDINATOR]].concat());
     let alone = Registry::spawn_with(&mut sandbox.command(&["-b", node.address()]), &["--tls-cert", &certificate, "--tls-key", &key]);
@@ -206,7 +209,8 @@ fn the_registry_serves_https() {
 #[test]
 #[allow(deprecated)] // The default provider is ring, the only one that is built.
 fn the_console_serves_https_with_a_secure_cookie() {
-    let (node, sandbox) = (Node::start(), Sandbox::new());
+    let node = Node::start();
+    let sandbox = Sandbox::new();
     let mut command = sandbox.command(&["console", "--listen", "127.0.0.1:0", "-b", node.address()]);
     command.args(["--tls-cert", &format!("{TLS}/localhost.pem"), "--tls-key", &format!("{TLS}/localhost-key.pem")]);
     // The console is wrapped in a `Registry` only so that dropping it kills the process.

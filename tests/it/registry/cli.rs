@@ -51,7 +51,8 @@ fn mock(name: &'static str, count: usize, tls: Option<Arc<ServerConfig>>) -> u16
 
 #[test]
 fn subcommands() {
-    let (mut node, sandbox) = (Node::start_with(&["--registry-listen", "127.0.0.1:0", "--set", ONE_COORDINATOR]), Sandbox::new());
+    let mut node = Node::start_with(&["--registry-listen", "127.0.0.1:0", "--set", ONE_COORDINATOR]);
+    let sandbox = Sandbox::new();
     let url = registry_url(&node);
     let schema = |words: &str| klog(&sandbox, &format!("schema {words} --no-headers --registry {url}"), &[]);
     for (name, text) in [("a", record_with("a")), ("b", record_with("b")), ("int", json!("int")), ("union", json!(["null", "R"]))] {
@@ -118,7 +119,8 @@ fn a_registry_on_a_sasl_cluster_accepts_only_its_users() {
 
 #[test]
 fn credentials_go_only_to_their_own_registry() {
-    let (sandbox, node) = (Sandbox::new(), Node::start());
+    let sandbox = Sandbox::new();
+    let node = Node::start();
     let [profile, file, other] = ["profile", "file", "other"].map(|name| format!("http://127.0.0.1:{}", mock(name, 20, None)));
     klog(&sandbox, &format!("profile set p -b {} -X schema.registry.url={profile} -X bearer.auth.token=secret", node.address()), &[])
         .assert_success();
@@ -160,7 +162,8 @@ fn https_with_a_private_ca_and_a_client_certificate() {
     let config = ServerConfig::builder().with_client_cert_verifier(WebPkiClientVerifier::builder(roots.into()).build().unwrap());
     let config =
         config.with_single_cert(vec![certificate("localhost")], PrivateKeyDer::from_pem_file(format!("{TLS}/localhost-key.pem")).unwrap());
-    let (port, sandbox) = (mock("tls", 5, Some(Arc::new(config.unwrap()))), Sandbox::new());
+    let port = mock("tls", 5, Some(Arc::new(config.unwrap())));
+    let sandbox = Sandbox::new();
     std::os::unix::fs::symlink(TLS, sandbox.path("tls")).unwrap();
     let get = |properties: &[&str]| {
         let flags = properties.join(" -X schema.registry.ssl.");

@@ -72,7 +72,8 @@ fn guids_of_confluent_and_of_earlier_releases_both_resolve() {
     const RELEASED: &str = "b3292578-0ee8-9228-4c01-707641d794eb";
     // Confluent stores no GUID here, and klog 0.1.1 stored its own.
     for (stored, shown) in [(None, CONFLUENT), (Some(RELEASED), RELEASED)] {
-        let (node, sandbox) = (broker(), Sandbox::new());
+        let node = broker();
+        let sandbox = Sandbox::new();
         let version = json!({ "subject": "a", "guid": stored, "schema": "\"string\"", "metadata": { "properties": { "owner": "x" } } });
         let registry = inherit(&node, &sandbox, &[version]);
         let lookups = [CONFLUENT, RELEASED].map(|guid| format!(r#"GET /schemas/guids/{guid} => {{"id":1,"guid":"{shown}"}}"#)).join("\n");
@@ -100,10 +101,12 @@ fn inherited_schemas_stay_readable_and_can_evolve() {
         ("PROTOBUF", proto(""), proto("int32 b = 2;"), proto("").replace("int32", "string"), "\0\x08\x02", r#"{"a":2}"#),
     ];
     for odd in [r#"{"type":"any"}"#, r#"{"pattern":"("}"#, r##"{"$ref":"urn:absent#/a"}"##, r#"{"$ref":"urn:absent"}"#] {
-        let (old, new) = (json_schema(odd, ""), json_schema(odd, r#","b":{"type":"string"}"#));
+        let old = json_schema(odd, "");
+        let new = json_schema(odd, r#","b":{"type":"string"}"#);
         rows.push(("JSON", old, new, json_schema("false", ""), r#"{"a": 2}"#, r#"{"a":2}"#));
     }
-    let (node, sandbox) = (broker(), Sandbox::new());
+    let node = broker();
+    let sandbox = Sandbox::new();
     let versions = rows.iter().zip(1..).map(|(row, id)| json!({ "subject": format!("t{id}-value"), "schemaType": row.0, "schema": row.1 }));
     let registry = inherit(&node, &sandbox, &versions.chain([json!({ "subject": "unknown", "schema": "[1]" })]).collect::<Vec<_>>());
     let flags = format!("-b {} --registry {}", node.address(), registry.url);

@@ -51,7 +51,8 @@ fn the_subject_selects_the_context() {
 #[test]
 fn records_use_the_references_of_their_own_context() {
     const VALUE: &str = r#"{"total":{"units":1,"cents":2}}"#;
-    let (node, sandbox) = (broker(), Sandbox::new());
+    let node = broker();
+    let sandbox = Sandbox::new();
     let registry = Registry::start(node.address());
     register_both(&registry);
     let flags = format!("-b {} --registry {}", node.address(), registry.url);
@@ -65,7 +66,8 @@ fn records_use_the_references_of_their_own_context() {
 
 #[test]
 fn imports_and_references_are_registered_in_the_context_of_their_schema() {
-    let (node, sandbox) = (broker(), Sandbox::new());
+    let node = broker();
+    let sandbox = Sandbox::new();
     let registry = Registry::start(node.address());
     fs::write(sandbox.path("money.avsc"), money("units", "cents").to_string()).unwrap();
     fs::write(sandbox.path("pay.avsc"), pay().to_string()).unwrap();

@@ -46,7 +46,8 @@ fn concurrent_instances_give_out_nothing_twice_while_brokers_are_killed() {
     let registries = [(); 3].map(|()| Registry::start(&brokers));
     let configs = sandbox.run("topic config get _schemas").assert_success().stdout;
     assert!(configs.contains("min.insync.replicas\t2") && configs.contains("flush.messages\t1\t"), "{configs}");
-    let (count, done) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let count = AtomicUsize::new(0);
+    let done = AtomicBool::new(false);
     let write = |writer: usize| {
         let mut acknowledged = Vec::new();
         while !done.load(SeqCst) {
@@ -156,7 +157,8 @@ fn a_commit_that_only_seemed_to_fail_is_not_repeated() {
 
 #[test]
 fn a_confluent_topic_loads_and_survives_hard_deletes_and_compaction() {
-    let (node, sandbox) = (broker(), Sandbox::new());
+    let node = broker();
+    let sandbox = Sandbox::new();
     sandbox.run(&format!("topic create _schemas -p 1 -c cleanup.policy=compact -b {}", node.address())).assert_success();
     sandbox.produce(&format!("_schemas -K \t -Z -b {}", node.address()), include_str!("confluent.tsv"));
     let registry = Registry::start(node.address());
@@ -202,7 +204,8 @@ fn a_confluent_topic_loads_and_survives_hard_deletes_and_compaction() {
 
 #[test]
 fn schemas_stay_readable_without_the_topic_or_the_brokers() {
-    let (mut node, sandbox) = (broker(), Sandbox::new());
+    let mut node = broker();
+    let sandbox = Sandbox::new();
     let registry = Registry::start(node.address());
     let first = registry.register("a", &record_with("first"));
     sandbox.run(&format!("topic delete _schemas -y -b {}", node.address())).assert_success();
@@ -216,7 +219,8 @@ fn schemas_stay_readable_without_the_topic_or_the_brokers() {
 
 #[test]
 fn unsuitable_topics_are_rejected() {
-    let (node, sandbox) = (broker(), Sandbox::new());
+    let node = broker();
+    let sandbox = Sandbox::new();
     for (topic, flags, reason) in
         [("wide", "-p 2 -c cleanup.policy=compact", "one partition"), ("expiring", "-p 1", "cleanup.policy=compact")]
     {

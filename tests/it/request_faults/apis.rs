@@ -204,7 +204,8 @@ impl Checker {
     fn check(&mut self, row: &Row, expected: &Row, code: ErrorCode) {
         let served = self.served.iter().find(|served| served.api_key == row.api.number()).unwrap();
         for version in served.min_version.max(row.api.versions().0)..=served.max_version {
-            let (label, mut frame) = (format!("{} v{version}", row.api.name()), Writer::default());
+            let label = format!("{} v{version}", row.api.name());
+            let mut frame = Writer::default();
             println!("{label}");
             RequestHeader { key: row.api.number(), version, correlation_id: 7, client_id: None }.write(&mut frame);
             (row.request)(version, self.fixture.topic_id, &mut frame);
@@ -224,7 +225,8 @@ fn every_version_of_every_api_reports_an_injected_error() {
         assert!(INNERMOST.iter().any(|row| row.api.number() == served.api_key), "API {} has no row", served.api_key);
     }
     // No handler would return this error for these requests.
-    let (code, name) = (ErrorCode::UnstableOffsetCommit, || Some(name()));
+    let code = ErrorCode::UnstableOffsetCommit;
+    let name = || Some(name());
     let filters = [
         (String::new(), FaultSpec::default()),
         (format!("--topic {NAME}"), FaultSpec { topic: name(), ..FaultSpec::default() }),

@@ -55,7 +55,8 @@ fn lines_show_results_and_hide_routine_requests() {
         [&["--json"][..], &["--json", "--all"], &["--json", "-g", "a b\n"], &[]].map(|flags| Trace::attach(&fixture.sandbox, flags));
     fixture.add("--api Produce --error NOT_ENOUGH_REPLICAS --times 1");
     fixture.add("--api Heartbeat --disconnect");
-    let (mut connection, mut fetch) = (fixture.connect(1), FetchRequest::default());
+    let mut connection = fixture.connect(1);
+    let mut fetch = FetchRequest::default();
     add(&mut fetch.topics).topic_id = fixture.topic_id;
     add(&mut fetch.topics[0].partitions).partition_max_bytes = 1000;
     for _ in 0..2 {
@@ -92,7 +93,8 @@ fn follows_nodes_until_the_cluster_is_removed() {
     nodes.sort_unstable();
     assert_eq!(nodes, [1, 2, 3]);
 
-    let (stopped, mut abandoned) = (Trace::attach(&fixture.sandbox, &[]), Trace::attach(&fixture.sandbox, &[]));
+    let stopped = Trace::attach(&fixture.sandbox, &[]);
+    let mut abandoned = Trace::attach(&fixture.sandbox, &[]);
     fixture.sandbox.cluster("pause --hang 3").assert_success();
     assert_eq!(stopped.stop().0, "");
     fixture.sandbox.cluster("down").assert_success();
@@ -103,7 +105,8 @@ fn follows_nodes_until_the_cluster_is_removed() {
 #[test]
 fn a_slow_reader_loses_counted_lines_and_blocks_no_request() {
     let fixture = Fixture::new(1);
-    let (trace, mut connection) = (Trace::attach(&fixture.sandbox, &["--json"]), fixture.connect(1));
+    let trace = Trace::attach(&fixture.sandbox, &["--json"]);
+    let mut connection = fixture.connect(1);
     fixture.add("--error NOT_COORDINATOR");
     // Each line has about 25 kB, so these exceed the pipe, one response and the node's queue together.
     let request = DescribeGroupsRequest { groups: (0..100).map(|index| format!("{index:0250}")).collect(), ..Default::default() };

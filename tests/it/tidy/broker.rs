@@ -89,7 +89,8 @@ fn the_modules_of_a_layer_form_no_cycle() {
 /// A method call needs no import, so the import check cannot see these.
 #[test]
 fn the_broker_does_not_call_its_compatibility_delegates() {
-    let (all, mut bad) = (sources("src/lib/broker"), Vec::new());
+    let all = sources("src/lib/broker");
+    let mut bad = Vec::new();
     let compat = code_of(all.iter().find(|source| module_of(source) == ["compat"]).unwrap());
     let calls: Vec<_> = regex::Regex::new(r"fn (\w+)").unwrap().captures_iter(&compat).map(|name| format!("node.{}(", &name[1])).collect();
     assert!(calls.contains(&"node.control(".to_owned()));

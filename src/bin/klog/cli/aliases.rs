@@ -292,7 +292,8 @@ mod tests {
 
     #[test]
     fn every_rule_applies_and_is_documented() {
-        let (root, manual) = (help::parser(&root()), include_str!("../../../../docs/other-tools.md"));
+        let root = help::parser(&root());
+        let manual = include_str!("../../../../docs/other-tools.md");
         for (name, rules) in RULES.iter().chain(&[("klog topic offsets", GLOBAL)]) {
             for (spelling, action) in rules.iter().flat_map(|(all, action)| all.split(' ').map(|spelling| (spelling, *action))) {
                 assert!(manual.contains(&format!("`{}`", spelling.replacen('=', " ", 1))), "{spelling} is not documented");

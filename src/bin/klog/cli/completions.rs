@@ -100,7 +100,9 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
     let (cursor, words) = words.split_first()?;
     let cursor: usize = cursor.parse().ok()?;
     let globals = global_args();
-    let (mut command, mut positional_count, mut names) = (root, 0, Names::None);
+    let mut command = root;
+    let mut positional_count = 0;
+    let mut names = Names::None;
     let mut connection = vec![format!("--property={TIMEOUT_PROPERTY}")];
     // The flag whose value the next word is.
     let mut pending = None::<&Arg>;

@@ -28,7 +28,9 @@ fn run(LinksArgs { dir }: LinksArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
     let program = std::env::current_exe().context("cannot find the klog executable")?;
-    let (mut links, mut created, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    let mut links = Vec::new();
+    let mut created = Vec::new();
+    let mut failures = Vec::new();
     for subcommand in super::root().subcommands {
         let link = dir.join(format!("klog-{}", subcommand.name));
         let name = link.display().to_string();

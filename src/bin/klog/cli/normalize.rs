@@ -18,7 +18,8 @@ const NAMES: [(&str, &str); 2] = [("topic", "-t"), ("group", "-g")];
 
 /// Returns the arguments to pass to clap, and the full name of the command that they select, such as `klog topic list`.
 pub(super) fn normalize(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsString>, String), Failure> {
-    let (mut command, mut words) = (root, words.into_iter().peekable());
+    let mut command = root;
+    let mut words = words.into_iter().peekable();
     let mut command_name = root.get_name().to_owned();
     let mut normalized = Vec::from_iter(words.next());
     // For a global flag, clap keeps only the values after the last subcommand that has any. So the repeatable ones are repeated after

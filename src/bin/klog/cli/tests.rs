@@ -12,7 +12,8 @@ fn parser() -> Command {
 
 /// Calls `check` with every subcommand and its `-h` and `--help` texts.
 fn for_each_help(parser: Command, check: fn(&Subcommand, &str, &str)) {
-    let (root, mut parser) = (root(), parser);
+    let root = root();
+    let mut parser = parser;
     parser.build();
     let mut pending = vec![(parser, &root)];
     while let Some((mut parser, command)) = pending.pop() {

@@ -52,7 +52,8 @@ fn empty_name(arg: &Arg, command_name: &str) -> Failure {
 
 /// Returns the failure for a value that its parser rejected, or `None` if clap's own message should be used.
 fn invalid_value(error: &clap::Error, parser: Command, command_name: &str) -> Option<Failure> {
-    let (label, value) = (error.get(ContextKind::InvalidArg)?.to_string(), error.get(ContextKind::InvalidValue)?.to_string());
+    let label = error.get(ContextKind::InvalidArg)?.to_string();
+    let value = error.get(ContextKind::InvalidValue)?.to_string();
     let arg = find_arg(parser, command_name, |arg| arg.to_string() == label)?;
     // clap also reports a flag without a value as an empty value, but then there is no source.
     if value.is_empty() && is_name(&arg) && (arg.is_positional() || error.source().is_some()) {

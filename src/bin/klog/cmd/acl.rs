@@ -124,12 +124,15 @@ fn remove_command() -> Subcommand {
 }
 
 fn list(args: FilterArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, users, resources) = (ctx.out, args.principals(), args.resources());
+    let out = ctx.out;
+    let users = args.principals();
+    let resources = args.resources();
     let is_relevant = |acl: &Acl| {
         let all_users = acl.rule.principal.strip_prefix(USER_PREFIX) == Some(ANY);
         let covers = |(kind, name): &(ResourceKind, &str)| {
             let is_within = *kind == acl.kind && name.strip_suffix(ANY).is_some_and(|prefix| acl.name.starts_with(prefix));
-            let (kind, name) = (Some(*kind), Some(name.replace(ESCAPED_STAR, ANY)));
+            let kind = Some(*kind);
+            let name = Some(name.replace(ESCAPED_STAR, ANY));
             is_within || AclFilter { kind, name, pattern: PatternFilter::Match, ..AclFilter::default() }.fits(acl)
         };
         (users.is_empty() || all_users || users.iter().any(|user| is_for(acl, user)))
@@ -144,7 +147,10 @@ fn list(args: FilterArgs, ctx: &Context) -> anyhow::Result<()> {
 
 /// Adds an ACL for each valid combination of user, resource and operation.
 fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, users, resources, operations) = (ctx.out, args.filter.principals(), args.filter.resources(), &args.operation);
+    let out = ctx.out;
+    let users = args.filter.principals();
+    let resources = args.filter.resources();
+    let operations = &args.operation;
     if users.is_empty() {
         return Err(Failure::usage("no user specified").hint("use --user NAME, or --user '*' for all users").into());
     }
@@ -172,8 +178,12 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
 
 /// Removes the ACLs that exactly match each given filter.
 fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, users, resources, operations) = (ctx.out, args.filter.principals(), args.filter.resources(), &args.operation);
-    let (host, only_deny) = (args.from.as_deref(), args.deny);
+    let out = ctx.out;
+    let users = args.filter.principals();
+    let resources = args.filter.resources();
+    let operations = &args.operation;
+    let host = args.from.as_deref();
+    let only_deny = args.deny;
     if users.is_empty() && resources.is_empty() && !args.all {
         return Err(Failure::usage("no ACL filter specified")
             .hint("use --user, --topic, --group, --txn-id or --cluster, or --all for every ACL")
@@ -249,7 +259,8 @@ fn operation_parser() -> impl TypedValueParser<Value = AclOperation> {
 }
 
 fn add_row(report: &mut Report, acl: &Acl) {
-    let (user, name) = (user_of(acl).to_owned(), display_name(acl));
+    let user = user_of(acl).to_owned();
+    let name = display_name(acl);
     let AclEntry { operation, permission, host, .. } = &acl.rule;
     let words = [permission.name(), operation.name(), acl.kind.name()].map(str::to_owned);
     report.add([&[user][..], &words, &[name, host.clone()]].concat(), object(acl));

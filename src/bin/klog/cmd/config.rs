@@ -89,7 +89,8 @@ fn unset_command() -> Subcommand {
 }
 
 fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, keys) = (ctx.out, Vec::from_iter(args.key.iter().map(String::as_str)));
+    let out = ctx.out;
+    let keys = Vec::from_iter(args.key.iter().map(String::as_str));
     let session = Session::open(ctx)?;
     let resources = match args.broker {
         Some(id) => vec![ConfigResource::broker(id)],
@@ -126,7 +127,8 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn describe(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, keys) = (ctx.out, Vec::from_iter(args.key.iter().map(String::as_str)));
+    let out = ctx.out;
+    let keys = Vec::from_iter(args.key.iter().map(String::as_str));
     let session = Session::open(ctx)?;
     let resource = match args.broker {
         Some(id) => ConfigResource::broker(id),
@@ -232,7 +234,8 @@ fn fetch_configs(session: &Session, broker: Option<BrokerId>) -> BTreeMap<String
 
 /// Warns about brokers that override the changed config, and about changes that may delete records. `source` is the level being changed.
 fn warn_about_effects(before: &BTreeMap<String, Vec<ConfigEntry>>, change: &AlterConfig, source: ConfigSource, out: Output) {
-    let (name, mut may_delete) = (&change.name, false);
+    let name = &change.name;
+    let mut may_delete = false;
     for (id, entries) in before {
         match entries.iter().find(|entry| entry.name == *name && entry.source == ConfigSource::Broker && entry.source != source) {
             Some(own) => out.warn(format!(

@@ -108,14 +108,16 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
     let partitions = find_partitions(&args.dir)?;
     let mut stdout = BufWriter::with_capacity(256 << 10, io::stdout());
     let mut line = Vec::new();
-    let (mut failed, mut index) = (false, 0);
+    let mut failed = false;
+    let mut index = 0;
     for partition in &partitions {
         if let Err(error) = partition.check_whole() {
             failed = true;
             out.warn(format!("{}: {error}", partition.folder.display()));
         }
         for segment in &partition.segments {
-            let (mut written, mut format_error) = (Ok(()), None);
+            let mut written = Ok(());
+            let mut format_error = None;
             let scanned = inspect::scan(&segment.path, |piece| {
                 line.clear();
                 let problem = match (piece, &dump_format) {
@@ -173,7 +175,9 @@ fn find_partitions(path: &Path) -> anyhow::Result<Vec<Partition>> {
 fn write_batch(buffer: &mut Vec<u8>, partition: &Partition, batch: &FoundBatch<'_>, as_json: bool) {
     let header = batch.header();
     let metadata = batch_metadata(header);
-    let (first, last, bytes_len) = (header.base_offset, header.last_offset(), header.total_len());
+    let first = header.base_offset;
+    let last = header.last_offset();
+    let bytes_len = header.total_len();
     let producer = (header.producer_id >= 0).then_some((header.producer_id, header.producer_epoch, header.base_sequence));
     if as_json {
         let object = json!({

@@ -101,7 +101,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, follows) = (ctx.out, args.follow);
+    let out = ctx.out;
+    let follows = args.follow;
     // Without exact names, topics that are created later are mirrored too. Named topics can only be deleted and recreated.
     let topic_patterns = (args.topic.is_empty() || args.regex).then(|| patterns(&args.topic)).transpose()?;
     let groups = patterns(&args.groups)?;
@@ -176,7 +177,8 @@ fn print_plan(mirror: &Mirror<'_>, topics: &[TopicInfo], target: &Cluster, out: 
     let mut report = Report::new(out, "topics", &["topic", "partitions", "records", "target", "settings"]);
     mirror.plan(topics, target, &mut |event| match event {
         PlanEvent::Topic { topic, records, configs } => {
-            let (name, count) = (topic.name.as_str(), topic.partitions.len());
+            let name = topic.name.as_str();
+            let count = topic.partitions.len();
             let action = match target.topics.get(&topic.name).map(|existing| existing.partitions.len()) {
                 None => "would be made".to_owned(),
                 Some(current) if current < count => format!("would grow from {current}"),

@@ -153,7 +153,8 @@ fn properties(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, name) = (ctx.out, args.name.as_str());
+    let out = ctx.out;
+    let name = args.name.as_str();
     let client_file = ClientFile::read(ctx)?;
     let (brokers, source) = client_file.brokers_with_override(ctx.connection.explicit_brokers()).unzip();
     let mut probe = session::parse_brokers(brokers.unwrap_or("localhost"), source.unwrap_or_default())?;
@@ -265,7 +266,8 @@ fn insert_property(properties: &mut BTreeMap<String, String>, key: String, value
 }
 
 fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, name) = (ctx.out, args.name.as_str());
+    let out = ctx.out;
+    let name = args.name.as_str();
     Profiles::update(|file| {
         let failure = unknown(file, name);
         let profile = file.profiles.get_mut(name).ok_or(failure)?;
@@ -280,7 +282,8 @@ fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn set_current(args: UseArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, wanted) = (ctx.out, args.name.as_deref());
+    let out = ctx.out;
+    let wanted = args.name.as_deref();
     Profiles::update(|file| {
         if let Some(name) = wanted.filter(|name| !file.profiles.contains_key(*name)) {
             return Err(unknown(file, name));
@@ -297,7 +300,8 @@ fn set_current(args: UseArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, name) = (ctx.out, args.name.as_str());
+    let out = ctx.out;
+    let name = args.name.as_str();
     let file = Profiles::read()?;
     let profile = file.profiles.get(name).ok_or_else(|| unknown(&file, name))?;
     if args.dry_run {

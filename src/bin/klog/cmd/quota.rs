@@ -99,7 +99,8 @@ fn remove_command() -> Subcommand {
 }
 
 fn list(args: EntityArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, entity) = (ctx.out, args.filter()?);
+    let out = ctx.out;
+    let entity = args.filter()?;
     let session = Session::open(ctx)?;
     let mut report = Report::new(out, "quotas", HEADERS);
     for (entity, limits) in session.block_on(session.client.admin().describe_quotas(&entity))? {
@@ -128,7 +129,8 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (entity, mut keys) = (args.entity.required()?, args.limit);
+    let entity = args.entity.required()?;
+    let mut keys = args.limit;
     let session = Session::open_current(ctx)?;
     let current = session.block_on(session.client.admin().describe_quotas(&entity))?;
     // Every result matches the filter. Compare only the number of components, because the broker may normalize an IP address.

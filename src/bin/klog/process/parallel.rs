@@ -82,7 +82,8 @@ mod tests {
     #[test]
     fn results_are_taken_in_order_and_few_items_run_ahead() {
         for threads_count in [1, 2, 5] {
-            let (started, mut taken) = (AtomicUsize::new(0), Vec::new());
+            let started = AtomicUsize::new(0);
+            let mut taken = Vec::new();
             let work = |(): &mut (), item: usize| {
                 started.fetch_add(1, Ordering::Relaxed);
                 item
@@ -98,7 +99,8 @@ mod tests {
 
     #[test]
     fn items_run_at_the_same_time() {
-        let (barrier, mut leaders_count) = (Barrier::new(2), 0);
+        let barrier = Barrier::new(2);
+        let mut leaders_count = 0;
         let _ = in_order(&mut [(); 3], vec![(); 2], 1, &|(), ()| barrier.wait().is_leader(), &mut |is_leader| {
             leaders_count += usize::from(is_leader);
             ControlFlow::<()>::Continue(())

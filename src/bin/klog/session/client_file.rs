@@ -150,7 +150,8 @@ impl ClientFile {
         };
         let entries: Vec<Property> = modules.into_iter().flat_map(expand_module).chain(others).collect();
         let codec = entries.iter().rfind(|entry| entry.key == "compression.type").map_or("", |entry| &entry.value);
-        let (mut probe, mut ignored) = (ClientConfig::default(), Vec::new());
+        let mut probe = ClientConfig::default();
+        let mut ignored = Vec::new();
         for entry in entries.iter().filter(|entry| applies(entry)) {
             let value = if unresolved.contains(&entry.line) { Ok(None) } else { usable_value(entry, codec, &mut probe) };
             let value = value.with_context(|| format!("{path}, line {}", entry.line))?;

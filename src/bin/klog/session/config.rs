@@ -415,7 +415,8 @@ pub fn belong_to(brokers: &str, profile: &Profile) -> bool {
 
 /// Returns the brokers that a command without flags would use, unless they are the built-in default.
 pub fn default_brokers() -> Option<String> {
-    let (profiles, environment) = (Profiles::read().ok()?, std::env::var("KLOG_BROKERS").ok());
+    let profiles = Profiles::read().ok()?;
+    let environment = std::env::var("KLOG_BROKERS").ok();
     match choose(None, environment.as_deref(), profiles.select(None).ok()?).ok()? {
         Some((chosen, _)) => Some(chosen.list),
         None => Some(cluster::running().ok()??.brokers),
@@ -461,7 +462,8 @@ mod tests {
     #[test]
     fn first_source_of_brokers_wins() {
         let profiles = example();
-        let (dev, prod) = (profiles.select(None).unwrap(), profiles.select(Some("prod")).unwrap());
+        let dev = profiles.select(None).unwrap();
+        let prod = profiles.select(Some("prod")).unwrap();
         for (given, environment, selected, expected) in [
             (Some("a:1"), Some("b:1"), dev, Some("a:1 (-b)")),
             (None, Some("b:1"), dev, Some("b:1 (KLOG_BROKERS)")),

@@ -194,7 +194,8 @@ fn sources(ctx: &Context, file: &ClientFile, flag_url: Option<&str>) -> anyhow::
         Source::new(SourceKind::File, &file.path, file.properties.clone()),
         Source::new(SourceKind::Environment, "the environment", variables),
     ];
-    let (selected, brokers) = (profiles.select(ctx.connection.profile.as_deref())?, std::env::var("KLOG_BROKERS").ok());
+    let selected = profiles.select(ctx.connection.profile.as_deref())?;
+    let brokers = std::env::var("KLOG_BROKERS").ok();
     // Schema ids mean something else in another cluster, so a profile's registry is used only with its brokers.
     let chosen = super::config::choose(file.brokers_with_override(ctx.connection.explicit_brokers()), brokers.as_deref(), selected)?;
     if let (Some(selected), Some((_, Some(profile)))) = (selected, chosen) {

@@ -29,7 +29,8 @@ impl ResponseBuffer {
     /// Encodes one response. Each `Records::Elsewhere` field in it leaves a gap, and its `slot` is the index of the file region in
     /// `slices`.
     pub fn put(&mut self, api: Api, version: i16, correlation_id: i32, response: &impl Wire, slices: &[FileSlice]) {
-        let (start, gaps) = (self.writer.bytes.len(), self.writer.gaps.len());
+        let start = self.writer.bytes.len();
+        let gaps = self.writer.gaps.len();
         self.writer.put(&[0; 4]);
         api.write_response_header(version, correlation_id, &mut self.writer);
         response.put(api.version(version), &mut self.writer);

@@ -50,7 +50,8 @@ macro_rules! served {
             match responder.api {
                 $($(Api::$inline_name => $inline_module::begin(cx, responder, responder.decode(cx, body)?, out, coalescer),)*)*
                 $($(Api::$name => {
-                    let (request, cx) = (responder.decode(cx, body)?, Arc::clone(cx));
+                    let request = responder.decode(cx, body)?;
+                    let cx = Arc::clone(cx);
                     Ok(Reply::Pending(Box::pin(async move {
                         let response = $module::handle(&cx, responder.version, request $(, $extra)?).await;
                         Ok(responder.encode(&cx, response.into()))
@@ -157,7 +158,8 @@ fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalesce
     let request_bytes = frame.len();
     let mut body = if cx.inside { Reader::new(frame) } else { Reader::of_client(frame) };
     let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
-    let (version, client_id) = (header.version, header.client_id.as_deref().unwrap_or_default());
+    let version = header.version;
+    let client_id = header.client_id.as_deref().unwrap_or_default();
     if *cx.client_id != *client_id {
         *cx = Arc::new(Context { client_id: client_id.into(), ..Context::clone(cx) });
     }

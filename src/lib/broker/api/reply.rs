@@ -167,13 +167,16 @@ impl Responder {
 
     #[cold]
     fn log(self, cx: &Context, error: ErrorCode, latency_us: u64) {
-        let (node, api, error) = (cx.node.id().get(), self.api.name(), error.name());
+        let node = cx.node.id().get();
+        let api = self.api.name();
+        let error = error.name();
         let Responder { version, correlation_id, .. } = self;
         if let Some(peer) = cx.peer {
             tracing::trace!(target: REQUEST_LOG, node, peer = peer.get(), %api, version, %error, latency_us, "inter-broker request");
         } else {
             // Text from the client is recorded as string fields, which subscribers quote and escape.
-            let (client_id, user) = (format!("{:.255}", cx.client_id), format!("{:.255}", cx.user));
+            let client_id = format!("{:.255}", cx.client_id);
+            let user = format!("{:.255}", cx.user);
             let host = cx.client_host.trim_start_matches('/');
             tracing::debug!(target: REQUEST_LOG, node, client_id, user, %host, %api, version, correlation_id, %error, latency_us, "request");
         }

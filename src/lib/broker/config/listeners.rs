@@ -116,7 +116,8 @@ impl ServerConfig {
             if all.iter().any(|(other, _)| *other == name) {
                 return Err(ListenerError::Twice { name });
             }
-            let (protocol, settings) = (Protocol::of(&self.settings, &name)?, listener_settings(&self.settings, &name));
+            let protocol = Protocol::of(&self.settings, &name)?;
+            let settings = listener_settings(&self.settings, &name);
             for (key, is_needed) in [(KEYSTORE_LOCATION, protocol.has_tls && !has_keystore(&settings)), (MECHANISMS, protocol.has_sasl)] {
                 if is_needed && set(&settings, key).is_none() {
                     return Err(ListenerError::Lacks { name, protocol: protocol.name(), key });

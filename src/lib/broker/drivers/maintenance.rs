@@ -77,7 +77,8 @@ impl Maintenance {
     pub async fn flush_closed(self: Arc<Self>) {
         loop {
             self.partitions.rolled().await;
-            let (this, interval) = (self.clone(), tokio::time::sleep(FLUSH_CLOSED_INTERVAL));
+            let this = self.clone();
+            let interval = tokio::time::sleep(FLUSH_CLOSED_INTERVAL);
             // The result can be ignored: after a failed flush, the log itself rejects appends.
             self.supervisor.spawn_blocking("a segment flush", move || this.partitions.flush_closed(&this.clock)).await;
             interval.await;
@@ -86,7 +87,8 @@ impl Maintenance {
 
     /// Compacts logs.
     pub async fn compaction(self: Arc<Self>) {
-        let (mut has_failed, mut has_more) = (false, false);
+        let mut has_failed = false;
+        let mut has_more = false;
         let mut holdback_warnings = HoldbackWarnings::default();
         while self.metadata.config().cleaner {
             let (began, backs_off) = (self.clock.tick(), !std::mem::take(&mut has_more));

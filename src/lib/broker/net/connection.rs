@@ -281,7 +281,8 @@ impl Connection {
         self.drain_pending(0).await?;
         self.flush().await?;
         self.apply_throttle().await?;
-        let (node, length) = (Arc::clone(&self.cx.node), self.frame_length()?.unwrap_or(0));
+        let node = Arc::clone(&self.cx.node);
+        let length = self.frame_length()?.unwrap_or(0);
         // The frame may be a Produce with acks=0, which must be read even if the client has closed the connection.
         self.coalescer.expects_no_response |= self.inbox.bytes.get(4..).is_none_or(|frame| frame.starts_with(&PRODUCE));
         let reservation = self.wait_muted(node.request_memory.reserve(4 + length)).await?;
@@ -590,7 +591,8 @@ impl Connection {
             Completed(Result<ResponseBuffer, Close>),
             Readable(io::Result<()>),
         }
-        let (transport, pending) = (&self.transport, &mut self.pending);
+        let transport = &self.transport;
+        let pending = &mut self.pending;
         let reads = pending.len() < PENDING_MAX;
         let woken = poll_fn(|task| {
             let result = match pending.front_mut() {
@@ -668,7 +670,8 @@ impl Connection {
             Idle,
         }
         loop {
-            let (stream, mut timer) = (self.transport.socket(), self.idle_timer.timer());
+            let stream = self.transport.socket();
+            let mut timer = self.idle_timer.timer();
             let woken = poll_fn(|task| {
                 if let Poll::Ready(ready) = stream.poll_read_ready(task) {
                     return Poll::Ready(ready.map(|()| Woken::Readable));

@@ -31,7 +31,8 @@ pub async fn listen(mut listener: Acceptor, node: Arc<Node>) {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let (slot, node) = (pending.enter(from.ip()), node.clone());
+        let slot = pending.enter(from.ip());
+        let node = node.clone();
         let supervisor = node.tasks.supervisor().clone();
         serving.spawn(
             supervisor

@@ -50,7 +50,8 @@ fn configured_users(config: &ServerConfig) -> Result<BTreeMap<&str, &str>, Start
 }
 
 fn credential(name: &str, password: &str, mechanism: Mechanism) -> CredentialChange {
-    let (salt, iterations) = (nonce().into_bytes(), Mechanism::ITERATIONS_MIN);
+    let salt = nonce().into_bytes();
+    let iterations = Mechanism::ITERATIONS_MIN;
     let salted = mechanism.salted(password, &salt, iterations.unsigned_abs());
     CredentialChange { user: name.to_owned(), mechanism: Some(mechanism), password: Some(SaltedPassword { salt, salted, iterations }) }
 }

@@ -160,7 +160,8 @@ impl Server {
     fn connect_peers(&mut self, listener: Option<Acceptor>) {
         let node = self.node.clone();
         self.spawn("failure detection", quorum::forward_reachability(node.quorum.clone(), node.peers.clone()).boxed());
-        let (notices, voters) = (node.partitions.shared_notices(), wiring::initial_voters(&node));
+        let notices = node.partitions.shared_notices();
+        let voters = wiring::initial_voters(&node);
         let discovery = quorum::maintain_peer_connections(node.quorum.clone(), node.metadata.clone(), node.peers.clone(), notices, voters);
         self.spawn("peer discovery", discovery.boxed());
         if let Some(listener) = listener {
@@ -171,7 +172,8 @@ impl Server {
 
     /// Starts the drivers that need open partitions.
     fn spawn_drivers(&mut self) {
-        let (node, maintenance) = (self.node.clone(), wiring::maintenance(&self.node));
+        let node = self.node.clone();
+        let maintenance = wiring::maintenance(&self.node);
         self.spawn("the heartbeat task", wiring::lifecycle(&node).run(wiring::health_check(&node)).boxed());
         self.spawn("log retention", maintenance.clone().housekeeping().boxed());
         self.spawn("a segment flush", maintenance.clone().flush_closed().boxed());
@@ -250,7 +252,8 @@ impl Server {
     ///
     /// Dropping the future is like dropping the server.
     pub fn stop(self) -> BoxFuture<'static, Result<(), PartitionsError>> {
-        let (supervisor, path) = (self.node.tasks.supervisor().clone(), self.node.folder.path().to_owned());
+        let supervisor = self.node.tasks.supervisor().clone();
+        let path = self.node.folder.path().to_owned();
         Box::pin(async move {
             let closed = supervisor.clone().critical("shutdown", self.close().boxed()).await.flatten();
             closed.unwrap_or_else(|| {

@@ -65,8 +65,10 @@ pub fn open(mut config: ServerConfig, internal_address: Option<String>) -> Resul
     let mut seed = [0; 8];
     getrandom::fill(&mut seed).expect("the system always has randomness");
     let sessions = FetchSessions::new(settings.fetch_sessions_max, u64::from_le_bytes(seed));
-    let (peers, supervisor) = (Arc::new(peers), partitions.faults().supervisor());
-    let (flushes, tasks) = (Flushes::new(supervisor.clone()), Tasks::new(supervisor.clone()));
+    let peers = Arc::new(peers);
+    let supervisor = partitions.faults().supervisor();
+    let flushes = Flushes::new(supervisor.clone());
+    let tasks = Tasks::new(supervisor.clone());
     let controller_client = ControllerClient { metadata: metadata.clone(), quorum: quorum.clone(), peers: peers.clone() };
     let runtime = CoordinatorRuntime {
         clock: clock.clone(),
@@ -75,7 +77,8 @@ pub fn open(mut config: ServerConfig, internal_address: Option<String>) -> Resul
         flushes: flushes.clone(),
         tasks: tasks.clone(),
     };
-    let (groups, transactions) = (GroupCoordinators::default(), TxnCoordinators::default());
+    let groups = GroupCoordinators::default();
+    let transactions = TxnCoordinators::default();
     let group_service = Arc::new(GroupService {
         runtime: runtime.clone(),
         controller: controller_client.clone(),

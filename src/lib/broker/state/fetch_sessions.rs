@@ -208,7 +208,8 @@ impl FetchSessions {
             return Err(SessionError::TopicForm { id });
         }
         let added = FetchSessions::wanted(request, by_id);
-        let (count_before, is_sound) = (session.positions.len(), has_valid_names(&added));
+        let count_before = session.positions.len();
+        let is_sound = has_valid_names(&added);
         for (topic, partition) in added {
             session.upsert(topic, partition);
         }
@@ -224,7 +225,8 @@ impl FetchSessions {
         }
         session.last_used = now;
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
-        let (context, grows) = (session.begin_request(now, id, self.metadata_index), session.positions.len() > count_before);
+        let context = session.begin_request(now, id, self.metadata_index);
+        let grows = session.positions.len() > count_before;
         // If the session is removed here, this request is still served, and the next one gets an error.
         if !is_sound {
             self.sessions.remove(&id);
@@ -574,7 +576,8 @@ mod tests {
     impl Drained {
         fn new() -> Drained {
             let count = 3;
-            let (mut sessions, all) = (FetchSessions::new(10, 1), Vec::from_iter((0..count).map(|partition| (partition, 0))));
+            let mut sessions = FetchSessions::new(10, 1);
+            let all = Vec::from_iter((0..count).map(|partition| (partition, 0)));
             let (id, _) = fetch(&mut sessions, request(0, 0, &all), &vec![0; all.len()], &[]).expect("starts");
             let mut drained = Drained { sessions, id, epoch: 0, partitions: all.iter().map(|_| Watches::default()).collect() };
             assert_eq!(drained.read(T0, &[]), Vec::from_iter(0..count));
@@ -683,8 +686,8 @@ mod tests {
     fn session_size_is_bounded() {
         let mut sessions = FetchSessions::new(10, 1);
         let many: Vec<(i32, i64)> = (0..300_000).map(|partition| (partition, 0)).collect();
-        let (first, second) =
-            (start(&mut sessions, T0, false, request(0, 0, &many)), start(&mut sessions, T1, false, request(0, 0, &many)));
+        let first = start(&mut sessions, T0, false, request(0, 0, &many));
+        let second = start(&mut sessions, T1, false, request(0, 0, &many));
         assert!(first > 0 && second == 0, "the second has no room");
         let small = start(&mut sessions, T0, false, request(0, 0, &[(0, 0)]));
         assert!(sessions.open(T1, &mut request(small, 1, &many), false).is_ok());
@@ -697,7 +700,8 @@ mod tests {
     #[test]
     fn huge_session_does_not_block_others() {
         let all: Vec<(i32, i64)> = (0..).map(|partition| (partition, 0)).take(FETCH_SESSION_PARTITIONS_MAX).collect();
-        let (few, most) = (&all[..2], &all[1..]);
+        let few = &all[..2];
+        let most = &all[1..];
         // The time of the second request, whether it comes from a follower, and its partitions.
         for (now, by_replica, wanted) in [(T1, false, few), (T1, true, &all), (T0.plus_ms(IDLE_MS), false, &all)] {
             let mut sessions = FetchSessions::new(10, 1);

@@ -33,7 +33,8 @@ impl Listener {
     /// Only static configs apply, so that a dynamic change cannot lock all clients out.
     pub(crate) fn read_all(config: &ServerConfig) -> Result<Vec<Arc<Listener>>, StartError> {
         let read = |ListenerConfig { name, advertise, .. }| {
-            let (protocol, settings) = (Protocol::of(&config.settings, &name)?, listener_settings(&config.settings, &name));
+            let protocol = Protocol::of(&config.settings, &name)?;
+            let settings = listener_settings(&config.settings, &name);
             let sasl = if protocol.has_sasl { sasl_mechanisms(&settings)? } else { Vec::new() };
             let declared = declared_users(&settings, &name)?.filter(|_| sasl.contains(&LoginMechanism::Password(SaslMechanism::Plain)));
             let tls = protocol.has_tls.then(|| Tls::read(settings)).transpose().map_err(StartError::Tls)?;

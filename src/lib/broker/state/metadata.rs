@@ -89,7 +89,8 @@ impl Metadata {
         let fixed = fixed_settings(config);
         let settings = Arc::new(BrokerConfig::read(&layers(&ClusterImage::default(), config.node_id, &fixed)));
         let snapshot = watch::channel(MetadataSnapshot::default()).0;
-        let (fixed, meta) = (Arc::new(fixed), Arc::new(meta));
+        let fixed = Arc::new(fixed);
+        let meta = Arc::new(meta);
         Ok(Metadata {
             fixed,
             node_id: config.node_id,
@@ -238,7 +239,8 @@ impl Metadata {
 
     /// Records the brokers that `image` newly fences.
     fn record_fenced(&self, image: &ClusterImage) {
-        let (before, now) = (self.image(), Instant::now());
+        let before = self.image();
+        let now = Instant::now();
         let mut fenced = self.recently_fenced.write().unwrap_or_else(poisoned);
         // Keep a broker that is unfenced again, because a response may still be built from an image in which it is fenced.
         fenced.retain(|_, fenced| fenced.at.elapsed() < FENCED_LISTED_FOR);

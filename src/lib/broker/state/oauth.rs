@@ -70,7 +70,8 @@ impl TokenValidator {
         };
         let number = |key: &str| value(key).trim().parse::<u64>().map_err(|_| format!("{key}: expected a non-negative number"));
         let source = KeySource::new(&value(JWKS_URL), &value(JAAS)).map_err(|why| format!("{JWKS_URL}: {why}"))?;
-        let (now, loaded) = (Instant::now(), source.load());
+        let now = Instant::now();
+        let loaded = source.load();
         let refresh_interval = match (&source, &loaded) {
             (KeySource::File(_), Err(failure)) => return Err(format!("{JWKS_URL}: {}", failure.reason)),
             (KeySource::File(path), Ok(keys)) if keys.is_empty() => {

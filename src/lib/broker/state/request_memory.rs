@@ -51,7 +51,8 @@ impl RequestMemory {
 
     /// Reserves a whole request, in arrival order. As in Kafka, any free byte admits it, so no request is too large for the budget.
     pub async fn reserve(&self, bytes_len: usize) -> Reservation {
-        let (pool, began) = (if bytes_len <= MEDIUM_BYTES_MAX { &self.medium } else { &self.large }, Instant::now());
+        let pool = if bytes_len <= MEDIUM_BYTES_MAX { &self.medium } else { &self.large };
+        let began = Instant::now();
         let _first = pool.queue.lock().await;
         while pool.used.load(Ordering::Acquire) >= pool.bytes_max {
             pool.released.notified().await;
@@ -117,7 +118,8 @@ mod tests {
     #[test]
     fn leases_stay_within_their_pool_and_block_no_reservation() {
         let memory = RequestMemory::new(40);
-        let (mut first, mut second) = (memory.lease(), memory.lease());
+        let mut first = memory.lease();
+        let mut second = memory.lease();
         assert!(first.try_grow_to(6) && first.try_grow_to(10) && first.try_grow_to(3));
         assert!(!second.try_grow_to(1));
         assert!(poll_reservation(&mut Box::pin(memory.reserve(5))).is_some());

@@ -154,14 +154,16 @@ fn server_config(settings: &Settings) -> io::Result<Arc<ServerConfig>> {
                 .ok_or_else(|| invalid_input(format!("set {TRUSTSTORE_LOCATION} to the CAs that sign client certificates"), CLIENT_AUTH))?;
             let trusted = trusted.read()?;
             let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&trusted.authorities), trust::provider()).build().ok();
-            let (subjects, is_required) = (trusted.subjects(), client_auth != "requested");
+            let subjects = trusted.subjects();
+            let is_required = client_auth != "requested";
             builder.with_client_cert_verifier(Arc::new(ClientVerifier { trusted, chains, subjects, is_required }))
         }
     };
     let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(store.read()?.expect("it has a source"))));
     if client_auth != "none" {
         // A resumed session presents no certificate, so an expired one would stay usable forever.
-        (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
     }
     Ok(Arc::new(config))
 }

@@ -176,7 +176,8 @@ mod tests {
 
     #[test]
     fn only_persistent_disk_errors_count() {
-        let (began, tp) = (Instant::now(), TopicPartition::parse("t-0").expect("a name"));
+        let began = Instant::now();
+        let tp = TopicPartition::parse("t-0").expect("a name");
         for (errno, seconds, checked_at, is_persistent) in [
             (Errno::EIO, &[0, 1, 2][..], 3, false),
             (Errno::EIO, &[0, 2, 4], 18, true),
@@ -185,7 +186,8 @@ mod tests {
             (Errno::EIO, &[0, 3, 6, 9], 9, false),
             (Errno::EMFILE, &[0, 2, 4], 4, false),
         ] {
-            let (mut errors, at) = (DiskErrors::default(), |second: u64| began + Duration::from_secs(second));
+            let mut errors = DiskErrors::default();
+            let at = |second: u64| began + Duration::from_secs(second);
             seconds.iter().for_each(|second| errors.record(&tp, &errno.into(), at(*second)));
             assert_eq!(errors.persistent(at(checked_at)).contains(&tp), is_persistent, "{errno} at {seconds:?}, asked at {checked_at}");
         }

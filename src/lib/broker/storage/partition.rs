@@ -64,8 +64,10 @@ impl Partition {
         activity: Arc<Activity>,
     ) -> Arc<Partition> {
         let partition = Arc::new_cyclic(|partition| {
-            let (consumers, followers) = (Watches::default(), Watches::default());
-            let (supervisor, membership) = (faults.supervisor().clone(), Membership::new(activity, partition.clone()));
+            let consumers = Watches::default();
+            let followers = Watches::default();
+            let supervisor = faults.supervisor().clone();
+            let membership = Membership::new(activity, partition.clone());
             let observer =
                 BrokerObserver { consumers, followers, producers: BTreeMap::new(), last_ticket: 0, proposals, faults, membership };
             Partition {

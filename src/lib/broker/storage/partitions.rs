@@ -171,7 +171,8 @@ impl ReconcileTarget<'_> {
 impl Reconciled {
     /// Computes the log config of a topic from the reconciled broker configs.
     fn log_config(&self, topic: &controller::Topic) -> Arc<LogConfig> {
-        let (node, cluster) = (&self.layers.0, &self.layers.1);
+        let node = &self.layers.0;
+        let cluster = &self.layers.1;
         let layers = Layers { node, cluster, fixed: &self.fixed };
         let expiry = self.node.as_ref().map_or(i64::MAX, |node| node.producer_expiry_ms);
         Arc::new(LogConfig { topic: TopicConfig::read(&layers, &topic.settings), producer_expiry_ms: expiry })
@@ -315,7 +316,9 @@ impl Partitions {
         let mut scan = self.scan_directories(wanted, &checkpointed, removed)?;
         self.shared.checkpoints.remove_absent(&mut checkpointed, &scan)?;
         self.shared.checkpoints.apply_start_markers(&mut checkpointed, &scan)?;
-        let (node, partitions, began) = (self.shared.me.get(), scan.present.len(), Instant::now());
+        let node = self.shared.me.get();
+        let partitions = scan.present.len();
+        let began = Instant::now();
         if partitions != 0 && checkpointed.shutdown != Shutdown::Clean {
             let page_cache_lost = checkpointed.shutdown == Shutdown::PowerLost;
             tracing::info!(target: "klog::broker", node, partitions, page_cache_lost, "recovering logs after an unclean shutdown");
@@ -380,7 +383,8 @@ impl Partitions {
         let (opened, mut outcome) = self.open_missing(&missing, &old, &reconciled, target.clock, checkpointed);
         self.record_attempts(&missing, &opened);
         let removed = self.update_table(&mut reconciled, target, &changed, &opened, &old);
-        let (table, tick) = (self.table(), target.clock.tick());
+        let table = self.table();
+        let tick = target.clock.tick();
         for TopicChange { topic, indexes, config } in &changed {
             let Some(entry) = table.by_id.get(&topic.id) else { continue };
             for (i, partition) in entry.partitions.iter().enumerate().filter_map(|(i, partition)| Some((i, partition.as_ref()?))) {
@@ -444,7 +448,8 @@ impl Partitions {
     /// Returns the topics that differ between `reconciled` and `target`, and updates `reconciled`.
     fn diff<'a>(&self, reconciled: &mut Reconciled, target: &ReconcileTarget<'a>) -> Vec<TopicChange<'a>> {
         let active = active_brokers(target.image);
-        let (brokers_changed, mut retriable) = (reconciled.active != active, self.retriable(target.image));
+        let brokers_changed = reconciled.active != active;
+        let mut retriable = self.retriable(target.image);
         reconciled.active = active;
         let config_changed =
             reconciled.node.is_none() || reconciled.layers.0 != *target.layers.node || reconciled.layers.1 != *target.layers.cluster;
@@ -573,7 +578,8 @@ impl Partitions {
             return (Opened::new(), Err(error.into()));
         }
         let workers = cores_count().min(missing.len());
-        let (next, opened) = (AtomicUsize::new(0), Mutex::new(Opened::new()));
+        let next = AtomicUsize::new(0);
+        let opened = Mutex::new(Opened::new());
         let work = || -> Result<(), PartitionsError> {
             let mut outcome = Ok(());
             while let Some(replica) = missing.get(next.fetch_add(1, Ordering::Relaxed)) {
@@ -608,7 +614,8 @@ impl Partitions {
     ) -> Result<Arc<Partition>, PartitionsError> {
         self.shared.watchdog.step();
         let (MissingReplica { topic, index, config, .. }, tp) = (replica, replica.tp());
-        let (index, assignment) = (*index, assignment_of(replica.partition, &reconciled.active));
+        let index = *index;
+        let assignment = assignment_of(replica.partition, &reconciled.active);
         self.shared.dir.check_in_place()?;
         let dir = self.shared.dir.partition(&tp);
         if self.shared.dir.topic_id(&tp)?.is_some_and(|id| id != topic.id) {
@@ -665,12 +672,15 @@ impl Partitions {
         // A concurrent checkpoint would find no offsets for logs that are already closed, and would overwrite the final one.
         self.shared.checkpoints.close();
         let table = self.table();
-        let (mut offsets, mut closed) = (Vec::new(), Ok(()));
+        let mut offsets = Vec::new();
+        let mut closed = Ok(());
         for partition in table.partitions() {
             let high_watermark = partition.high_watermark();
             let Some(log) = partition.take_log() else { continue };
             // The recovery point excludes the active segment, because the next run modifies its files when it rolls.
-            let (recovery_point, start, cleaned_to) = (log.active_base(), log.start(), log.cleaned_to());
+            let recovery_point = log.active_base();
+            let start = log.start();
+            let cleaned_to = log.cleaned_to();
             offsets.push((partition.tp().clone(), ReplicaOffsets { recovery_point, start, high_watermark, cleaned_to }));
             if log.is_poisoned() {
                 // The log may have failed since the last housekeeping.

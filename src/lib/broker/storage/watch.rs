@@ -105,7 +105,8 @@ mod tests {
 
     #[test]
     fn dropped_watches_do_not_accumulate_on_an_idle_partition() {
-        let (waiter, mut watches) = (Arc::<Waiter>::default(), Watches::default());
+        let waiter = Arc::<Waiter>::default();
+        let mut watches = Watches::default();
         let live = waiter.watch(0);
         watches.add(&live);
         (1..1000).for_each(|number| watches.add(&waiter.watch(number)));

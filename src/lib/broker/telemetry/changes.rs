@@ -48,9 +48,11 @@ impl MetadataChanges {
                 let Some((topic, old)) = image.topic_by_id(*topic).and_then(|topic| Some((&topic.name, topic.partition(*index)?))) else {
                     return;
                 };
-                let (partition, leader) = (index.get(), new.leader.map_or(-1, BrokerId::get));
+                let partition = index.get();
+                let leader = new.leader.map_or(-1, BrokerId::get);
                 if old.leader != new.leader {
-                    let (previous, epoch) = (old.leader.map_or(-1, BrokerId::get), new.leader_epoch.get());
+                    let previous = old.leader.map_or(-1, BrokerId::get);
+                    let epoch = new.leader_epoch.get();
                     change!(%topic, partition, leader, previous, epoch, isr = %list(&new.isr), "partition leader changed");
                 } else if old.isr != new.isr {
                     change!(%topic, partition, leader, isr = %list(&new.isr), previous_isr = %list(&old.isr), "ISR changed");
@@ -78,11 +80,14 @@ pub fn log_rebalances(node: BrokerId, records: &[group::Record]) {
     for record in records {
         match record {
             group::Record::Group(id, Some(state)) => {
-                let (group, generation, members) = (format!("{id:.255}"), state.generation.get(), state.members.len());
+                let group = format!("{id:.255}");
+                let generation = state.generation.get();
+                let members = state.members.len();
                 tracing::info!(target: GROUP_LOG, node, group, protocol = "classic", generation, members, "group rebalanced");
             }
             group::Record::Targets(id, Some(assignment)) => {
-                let (group, epoch) = (format!("{id:.255}"), assignment.epoch.get());
+                let group = format!("{id:.255}");
+                let epoch = assignment.epoch.get();
                 tracing::info!(target: GROUP_LOG, node, group, protocol = "consumer", epoch, "group rebalanced");
             }
             _ => (),

@@ -123,7 +123,9 @@ pub(crate) fn find_in_records(
     is_dead: impl Fn(BrokerId) -> bool,
 ) -> Vec<Incident> {
     let is_active = |image: &ClusterImage, id| image.broker(id).is_some_and(Broker::is_active);
-    let (mut fenced, mut unclean, mut lagging) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::<_, BTreeSet<_>>::new());
+    let mut fenced = BTreeSet::new();
+    let mut unclean = BTreeSet::new();
+    let mut lagging = BTreeMap::<_, BTreeSet<_>>::new();
     for record in records {
         match record {
             Record::Broker(broker) if broker.fenced && is_active(before, broker.id) => {
@@ -162,7 +164,8 @@ impl RateLimiter {
     pub(crate) fn message(&mut self, now: Instant, incident: &Incident) -> Option<String> {
         let (since, count) = self.0.entry(discriminant(incident)).or_insert((now, 0));
         if now.saturating_duration_since(*since) >= INCIDENTS_TOLD_PERIOD {
-            (*since, *count) = (now, 0);
+            *since = now;
+            *count = 0;
         }
         *count = count.saturating_add(1);
         let last = if INCIDENTS_TOLD_MAX.checked_sub(*count)? == 0 { "; suppressing similar messages for up to a minute" } else { "" };
@@ -176,7 +179,8 @@ mod tests {
 
     #[test]
     fn rate_limit_applies_to_each_kind_separately() {
-        let (mut limiter, began) = (RateLimiter::default(), Instant::now());
+        let mut limiter = RateLimiter::default();
+        let began = Instant::now();
         let logged: Vec<String> = (0..1_000).filter_map(|_| limiter.message(began, &Incident::IsolationEnded)).collect();
         assert_eq!(
             (logged.len(), logged.iter().position(|line| line.ends_with("for up to a minute"))),

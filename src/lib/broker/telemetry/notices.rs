@@ -309,7 +309,10 @@ impl Notices {
         if logged.len() >= DENIALS_TOLD_MAX {
             return;
         }
-        let (user, host, operation, kind) = (principal.user, principal.host, operation.name(), kind.name());
+        let user = principal.user;
+        let host = principal.host;
+        let operation = operation.name();
+        let kind = kind.name();
         let suffix = match DENIALS_TOLD_OF_USER_MAX - logged.iter().filter(|(whose, _)| whose == user).count() {
             0 => return,
             1 => "; suppressing denials for this user for up to a minute",
@@ -325,7 +328,8 @@ impl Notices {
     }
 
     fn emit(&self, (level, event): (Level, &str), message: &str) {
-        let (node, message) = (self.node.map(BrokerId::get), visible(message));
+        let node = self.node.map(BrokerId::get);
+        let message = visible(message);
         match level {
             Level::ERROR => tracing::error!(target: "klog::broker", node, %event, "{message}"),
             Level::WARN => tracing::warn!(target: "klog::broker", node, %event, "{message}"),
@@ -359,7 +363,8 @@ mod tests {
 
     #[test]
     fn denials_are_deduplicated_and_rate_limited() {
-        let (notices, began) = (Notices::default(), Instant::now());
+        let notices = Notices::default();
+        let began = Instant::now();
         let deny_to = |user: &str, now, name: &str| {
             let principal = Requester { user, host: "10.0.0.7" };
             notices.log_denial(now, Denial { principal, operation: AclOperation::Read, kind: ResourceKind::Group, name });

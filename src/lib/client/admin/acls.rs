@@ -77,11 +77,13 @@ fn outcomes(acls: &[Acl], mut results: impl Iterator<Item = (i16, Option<String>
 
 /// Returns a resource's ACLs, except those with values that this client does not know.
 fn resource_acls(resource: ResponseResource) -> Vec<Acl> {
-    let (kind, pattern) = (ResourceKind::of_number(resource.resource_type), PatternType::of_number(resource.pattern_type));
+    let kind = ResourceKind::of_number(resource.resource_type);
+    let pattern = PatternType::of_number(resource.pattern_type);
     let Some((kind, pattern)) = kind.zip(pattern) else { return Vec::new() };
     let name = resource.resource_name;
     let acls = resource.acls.into_iter().filter_map(|acl| {
-        let (operation, permission) = (AclOperation::of_number(acl.operation)?, Permission::of_number(acl.permission_type)?);
+        let operation = AclOperation::of_number(acl.operation)?;
+        let permission = Permission::of_number(acl.permission_type)?;
         let rule = AclEntry { principal: acl.principal, host: acl.host, operation, permission };
         Some(Acl { kind, name: name.clone(), pattern, rule })
     });

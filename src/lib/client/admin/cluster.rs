@@ -105,10 +105,13 @@ impl Admin {
     pub async fn describe_log_dirs(&self) -> Result<(Vec<LogDirInfo>, BTreeMap<BrokerId, ClientError>), ClientError> {
         let brokers = self.describe_cluster().await?.brokers;
         self.client.metadata(Topics::None).await?;
-        let (mut dirs, mut failed) = (Vec::new(), BTreeMap::new());
+        let mut dirs = Vec::new();
+        let mut failed = BTreeMap::new();
         let mut requests = JoinSet::new();
         for BrokerInfo { id, .. } in brokers {
-            let (client, request, timeout) = (self.client.clone(), DescribeLogDirsRequest::default(), self.timeout);
+            let client = self.client.clone();
+            let request = DescribeLogDirsRequest::default();
+            let timeout = self.timeout;
             requests.spawn(async move { (id, client.request(Target::Broker(id), &request).total_timeout(timeout).send().await) });
         }
         while let Some(joined) = requests.join_next().await {

@@ -370,7 +370,8 @@ impl Admin {
                 (state, listed.protocol_type, GroupKind::from_wire(&listed.group_type))
             }
         };
-        let (group, state) = (group.to_owned(), state.to_owned());
+        let group = group.to_owned();
+        let state = state.to_owned();
         Some(GroupInfo { group, state, protocol_type, protocol: String::new(), kind, coordinator, members: Vec::new() })
     }
 
@@ -483,7 +484,8 @@ impl Admin {
 
     /// Removes members from a group, which reassigns their partitions. The members can rejoin.
     pub async fn remove_members(&self, group: &str, members: &[GroupMember], reason: &str) -> Result<ItemResults<String, ()>, ClientError> {
-        let (key, mut results) = (CoordinatorKey::group(group), Vec::new());
+        let key = CoordinatorKey::group(group);
+        let mut results = Vec::new();
         for member in members {
             let leaving = RequestMember {
                 member_id: member.id.clone(),

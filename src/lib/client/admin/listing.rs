@@ -51,7 +51,8 @@ impl Admin {
     ) -> Result<(Vec<(BrokerId, R::Response)>, BrokerErrors), ClientError> {
         let mut coordinators = self.coordinators(topic).await?;
         for _ in 0..LISTINGS_MAX {
-            let (mut responses, mut failed) = (Vec::new(), coordinators.unavailable());
+            let mut responses = Vec::new();
+            let mut failed = coordinators.unavailable();
             let requests = coordinators.brokers.clone().into_iter().map(|broker| self.list_at_broker(broker, request, code));
             for (broker, result) in coordinators.brokers.iter().zip(concurrently(requests).await) {
                 match result {

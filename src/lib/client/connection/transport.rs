@@ -236,7 +236,8 @@ mod tests {
     #[tokio::test]
     async fn writes_after_a_request_are_not_progress() {
         let state = TransportState::default();
-        let (now, minute) = (Instant::now(), Duration::from_secs(60));
+        let now = Instant::now();
+        let minute = Duration::from_secs(60);
         state.last_write.advance(minute);
         assert!(state.last_progress(Some(now)) <= now);
         assert!(state.last_progress(None) > now, "any write is progress for a queued request");

@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn position_has_the_epoch_of_the_preceding_record() {
-        let (offset, epoch) = (|n| Offset::new(n).expect("valid"), |n| LeaderEpoch::new(n).expect("valid"));
+        let offset = |n| Offset::new(n).expect("valid");
+        let epoch = |n| LeaderEpoch::new(n).expect("valid");
         let mut epochs = EpochHistory::starting_at(Position::AfterEpoch(offset(5), epoch(1)));
         epochs.push(7..9, epoch(1));
         epochs.push(12..14, epoch(3));

@@ -51,7 +51,8 @@ struct Changes<'a> {
 impl<'a> Changes<'a> {
     /// Compares two sorted lists in one pass.
     fn between(cached: &'a [(TopicPartition, FetchParams)], wanted: &'a [(TopicPartition, FetchParams)]) -> Changes<'a> {
-        let (mut changes, mut cached) = (Changes::default(), cached.iter().peekable());
+        let mut changes = Changes::default();
+        let mut cached = cached.iter().peekable();
         for entry @ (tp, params) in wanted {
             changes.removed.extend(std::iter::from_fn(|| cached.next_if(|(other, _)| other < tp)));
             let before = cached.next_if(|(other, _)| other == tp).map(|(_, before)| before);
@@ -81,7 +82,8 @@ impl FetchSession {
         // Brokers fill a response in request order, so the least recently served partitions go first. Within a session, the broker rotates
         // the order itself.
         if self.epoch == 0 {
-            (changed, removed) = (wanted.iter().collect(), Vec::new());
+            changed = wanted.iter().collect();
+            removed = Vec::new();
             changed.sort_by_cached_key(|(tp, _)| self.fetch_order.rank(tp));
         }
         self.fetch_order.prune(wanted.len(), |tp| wanted.binary_search_by(|(other, _)| other.cmp(tp)).is_ok());
@@ -247,7 +249,8 @@ mod tests {
         let params = FetchParams { topic_id: Uuid::ZERO, offset: Offset::ZERO, leader_epoch: None, last_epoch: None, bytes_max: 1 };
         let topic = TopicName::new("t").expect("valid");
         let entry = |number| (TopicPartition { topic: topic.clone(), partition: PartitionIndex::new(number).expect("valid") }, params);
-        let (cached, wanted) = ([0, 1, 2, 4, 5].map(entry), [1, 3, 4].map(entry));
+        let cached = [0, 1, 2, 4, 5].map(entry);
+        let wanted = [1, 3, 4].map(entry);
         let changes = Changes::between(&cached, &wanted);
         assert_eq!((changes.changed, changes.removed), (vec![&wanted[1]], vec![&cached[0], &cached[2], &cached[4]]));
     }

@@ -187,7 +187,8 @@ impl Fetched {
     }
 
     fn visible<'a>(&'a self, batch: BatchView<'a>, filter: &mut AbortFilter) -> Result<Option<StoredBatch<'a>>, ClientError> {
-        let (header, stored) = (batch.header(), StoredBatch { fetched: self, batch });
+        let header = batch.header();
+        let stored = StoredBatch { fetched: self, batch };
         let is_aborted = filter.is_aborted(&batch).map_err(|error| stored.corrupt(error))?;
         let is_hidden = is_aborted || header.attributes.is_control() && !self.includes_control;
         Ok((!is_hidden && header.last_offset() >= self.from.get()).then_some(stored))

@@ -113,7 +113,8 @@ impl Fetcher {
             let now = Instant::now();
             let age_max = self.replicas.metadata_age_max(self.client.config().metadata_age_max);
             if now >= refreshed + age_max {
-                (self.needs_refresh, refreshed) = (true, now);
+                self.needs_refresh = true;
+                refreshed = now;
                 self.replicas.expire(now);
             }
             self.resolve_positions(now);
@@ -145,7 +146,8 @@ impl Fetcher {
         drop(state);
         for (failures, seeks) in seeks {
             let timeout = exponential(FIRST_RESOLVE_TIMEOUT, self.client.config().request_timeout, failures);
-            let (client, shared) = (self.client.clone(), Arc::clone(&self.shared));
+            let client = self.client.clone();
+            let shared = Arc::clone(&self.shared);
             self.tasks.spawn(async move { TaskResult::Resolved(resolve(&client, &shared, timeout, seeks).await) }.boxed());
         }
     }
@@ -199,7 +201,8 @@ impl Fetcher {
     fn plan_fetches(&mut self, now: Instant, wake_at: &mut Instant) -> (BTreeMap<BrokerId, Fetches>, FetchMode) {
         let cluster = self.client.cluster();
         let mut by_broker: BTreeMap<BrokerId, Fetches> = BTreeMap::new();
-        let (mut failed_partitions, mut recreated) = (Vec::new(), BTreeSet::new());
+        let mut failed_partitions = Vec::new();
+        let mut recreated = BTreeSet::new();
         let mut state = self.shared.state();
         let is_full = self.shared.is_full(&state);
         let merge_fetch_bytes = state.merge_fetch_bytes;
@@ -211,7 +214,8 @@ impl Fetcher {
                 (node.backoff_until, node.limiter) = (None, RateLimiter::default());
             }
         }
-        let (unreachable, is_assigned_by_id) = (state.unreachable.clone(), state.is_assigned_by_id);
+        let unreachable = state.unreachable.clone();
+        let is_assigned_by_id = state.is_assigned_by_id;
         let retry_timeout =
             state.retry_timeout.map(|limit| if state.unreachable.is_some() { limit.min(UNREACHABLE_TIMEOUT) } else { limit });
         for (tp, assigned) in &mut state.partitions {
@@ -351,7 +355,8 @@ impl Fetcher {
         assigned.is_resolving = false;
         match position {
             Ok((offset, epoch)) => {
-                (assigned.pending_seek, assigned.resolve_failures) = (None, 0);
+                assigned.pending_seek = None;
+                assigned.resolve_failures = 0;
                 // The epoch of the previous position does not apply to the new one.
                 assigned.last_epoch = epoch;
                 match assigned.fetch_offset.replace(offset) {
@@ -398,9 +403,11 @@ impl Fetcher {
     ) {
         let mut fetches = Vec::from_iter(fetches);
         let config = self.client.config();
-        let (first, max) = (config.retry_backoff, config.retry_backoff_max);
+        let first = config.retry_backoff;
+        let max = config.retry_backoff_max;
         let node = self.brokers.entry(broker).or_default();
-        (node.in_flight_since, node.has_responded) = (None, true);
+        node.in_flight_since = None;
+        node.has_responded = true;
         // A first session error is routine and is retried immediately. Any repeated error causes a backoff.
         let mut is_routine = false;
         let response = response.and_then(|response| {
@@ -437,7 +444,8 @@ impl Fetcher {
             }
         };
         node.failures = 0;
-        let (mut has_advanced, mut batch_bytes) = (false, 0);
+        let mut has_advanced = false;
+        let mut batch_bytes = 0;
         let firsts = fetches.chunk_by(|(_, a), (_, b)| a.params.topic_id == b.params.topic_id).filter_map(<[_]>::first);
         let names: BTreeMap<Uuid, TopicName> = firsts.map(|(tp, fetch)| (fetch.params.topic_id, tp.topic.clone())).collect_map();
         let endpoints: Vec<(i32, String)> =
@@ -474,7 +482,8 @@ impl Fetcher {
         drop(state);
         let node = self.brokers.entry(broker).or_default();
         if has_advanced {
-            (node.limiter, node.batch_bytes) = (RateLimiter::default(), batch_bytes);
+            node.limiter = RateLimiter::default();
+            node.batch_bytes = batch_bytes;
         }
         // A response that the broker delayed for `fetch.max.wait.ms` never counts as fast.
         node.backoff_until = node.limiter.next(Instant::now(), ROUND_MIN.min(self.shared.config.fetch_wait_max / 2));
@@ -528,13 +537,15 @@ impl Fetcher {
                 self.needs_refresh |= may_be_stale;
                 let backoff_until = may_be_stale.then(|| Instant::now() + STALE_LEADER_BACKOFF);
                 if let Some(assigned) = self.shared.state().partitions.get_mut(&tp) {
-                    (assigned.last_epoch, assigned.backoff_until) = (None, backoff_until);
+                    assigned.last_epoch = None;
+                    assigned.backoff_until = backoff_until;
                 }
             }
             ErrorCode::OffsetOutOfRange => self.on_out_of_range(&tp, fetch),
             // For a producer, this code means corruption in transit. For a fetch, the log itself is corrupt, so a retry cannot help.
             ErrorCode::CorruptMessage => {
-                let (offset, reason) = (fetch.params.offset.get(), "they are damaged in the broker's log".to_owned());
+                let offset = fetch.params.offset.get();
+                let reason = "they are damaged in the broker's log".to_owned();
                 self.shared.fail_partition(&tp, fetch.token, ClientError::CorruptRecords { tp: tp.clone(), offset, reason });
             }
             _ if is_transient(code) => {
@@ -555,8 +566,11 @@ impl Fetcher {
     /// Validates and queues the batches. Returns whether any of them advanced the fetch offset.
     fn on_records(&mut self, tp: &TopicPartition, fetch: PartitionFetch, response: ResponsePartition) -> bool {
         let mut records = response.records.bytes().cloned().unwrap_or_default();
-        let (mut next, mut epoch) = (fetch.params.offset, fetch.params.last_epoch);
-        let (mut valid_len, mut valid_end, mut corruption) = (0, Offset::ZERO, None);
+        let mut next = fetch.params.offset;
+        let mut epoch = fetch.params.last_epoch;
+        let mut valid_len = 0;
+        let mut valid_end = Offset::ZERO;
+        let mut corruption = None;
         for batch in split_batches(&records) {
             // No checksum covers the base offset. A wrong one would repeat or skip records.
             let validate = |batch: &BatchView<'_>| {
@@ -571,7 +585,8 @@ impl Fetcher {
             };
             match batch.map_err(|error| error.to_string()).and_then(|batch| Ok((validate(&batch)?, batch))) {
                 Ok((end, batch)) => {
-                    (next, valid_end) = (next.max(end), end);
+                    next = next.max(end);
+                    valid_end = end;
                     epoch = LeaderEpoch::new(batch.header().leader_epoch).or(epoch);
                     valid_len += batch.bytes().len();
                 }

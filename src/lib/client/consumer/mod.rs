@@ -258,7 +258,8 @@ impl Consumer {
         let mut state = self.shared.state();
         state.replace(&ranges.iter().map(|(tp, range)| (tp.clone(), Position::At(range.start))).collect_map());
         for (assigned, range) in state.partitions.values_mut().zip(ranges.values()) {
-            (assigned.range_end, assigned.paused) = (Some(range.end), false);
+            assigned.range_end = Some(range.end);
+            assigned.paused = false;
         }
         drop(state);
         self.shared.wake_fetcher.notify_one();
@@ -402,7 +403,8 @@ impl Consumer {
     /// Suspends fetching from a partition. Prefetched records are still delivered.
     pub fn pause(&mut self, tp: &TopicPartition) {
         if let Some(assigned) = self.shared.state().partitions.get_mut(tp) {
-            (assigned.paused, assigned.is_end_stale) = (true, true);
+            assigned.paused = true;
+            assigned.is_end_stale = true;
         }
     }
 

@@ -80,7 +80,8 @@ mod tests {
 
     /// Makes broker 2 the preferred replica. Returns the follower and the rack that a fetch uses after `later`.
     fn check(leader: i32, in_sync: &[i32], is_available: bool, later: Duration) -> (Option<i32>, &'static str) {
-        let (id, index) = (|number: i32| BrokerId::new(number).expect("valid"), PartitionIndex::new(0).expect("valid"));
+        let id = |number: i32| BrokerId::new(number).expect("valid");
+        let index = PartitionIndex::new(0).expect("valid");
         let tp = TopicPartition { topic: TopicName::new("t").expect("valid"), partition: index };
         let in_sync = in_sync.iter().copied().map(id).collect();
         let partition = PartitionInfo {
@@ -92,7 +93,8 @@ mod tests {
             in_sync,
             offline: Vec::new(),
         };
-        let (mut replicas, now) = (PreferredReplicas::default(), Instant::now());
+        let mut replicas = PreferredReplicas::default();
+        let now = Instant::now();
         replicas.set(tp.clone(), id(2), now);
         replicas.follower(&tp, &partition, |_| is_available, now);
         replicas.expire(now + later);

@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn rounds_are_delayed_from_the_ninth_until_one_is_slow() {
-        let (mut limiter, mut now) = (RateLimiter::default(), Instant::now());
+        let mut limiter = RateLimiter::default();
+        let mut now = Instant::now();
         let mut round = |takes_ms| {
             now += Duration::from_millis(takes_ms);
             let ended = now;
@@ -55,7 +56,8 @@ mod tests {
 
     #[test]
     fn skipped_delays_do_not_accumulate() {
-        let (mut limiter, now) = (RateLimiter::default(), Instant::now());
+        let mut limiter = RateLimiter::default();
+        let now = Instant::now();
         assert_eq!((0..300).filter_map(|_| limiter.next(now, ROUND_MIN)).max().map(|due| due - now), Some(ROUND_MIN));
     }
 }

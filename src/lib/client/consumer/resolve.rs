@@ -34,7 +34,8 @@ pub(super) async fn resolve(
             Err(error) => return seeks.into_iter().map(|(tp, token, _)| (tp, token, Err(error.duplicate()))).collect(),
         }
     }
-    let (mut tokens, mut request) = (BTreeMap::new(), Vec::new());
+    let mut tokens = BTreeMap::new();
+    let mut request = Vec::new();
     for (tp, token, position) in seeks {
         let spec = match (position, shared.config.offset_reset) {
             (Position::At(_) | Position::AfterEpoch(..), _) => unreachable!("an offset needs no resolving"),

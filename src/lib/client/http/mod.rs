@@ -169,7 +169,8 @@ impl HttpClient {
 
     /// Tries each server in turn, without backoff.
     fn send_to_any(&self, request: HttpRequest<'_>) -> io::Result<HttpResponse> {
-        let (method, first) = (request.method, self.preferred.load(Ordering::Relaxed));
+        let method = request.method;
+        let first = self.preferred.load(Ordering::Relaxed);
         let mut outcome = Err(io::Error::other("no URL is configured"));
         for (index, server) in self.servers.iter().enumerate().cycle().skip(first).take(self.servers.len()) {
             let send = || server.send(request, self.policy.response_bytes_max);

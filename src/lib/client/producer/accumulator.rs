@@ -209,7 +209,8 @@ impl Topic {
             let added = numbers.map(|partition| TopicPartition { topic: self.name.clone(), partition });
             let added: Vec<_> = added.map(PartitionQueue::new).collect();
             partitions.queues.extend(added);
-            (partitions.count, partitions.available) = (count, available);
+            partitions.count = count;
+            partitions.available = available;
             self.version.fetch_add(1, Ordering::Release);
         }
         has_all_leaders
@@ -595,7 +596,8 @@ mod tests {
 
     #[test]
     fn overdue_open_batch_counts_as_backlog() {
-        let (accumulator, topic) = (Arc::new(Accumulator::new(ProducerConfig::default())), TopicName::new("t").expect("valid"));
+        let accumulator = Arc::new(Accumulator::new(ProducerConfig::default()));
+        let topic = TopicName::new("t").expect("valid");
         let queue = PartitionQueue::new(TopicPartition { topic, partition: PartitionIndex::new(0).expect("valid") });
         accumulator.push(&queue, &NewRecord::default(), &mut WriterState::default(), 0, None).expect("fits");
         lock(&queue.state).open.iter_mut().for_each(|open| open.opened -= 2 * OVERDUE_AFTER);
@@ -605,7 +607,8 @@ mod tests {
     #[tokio::test]
     async fn pooled_batches_keep_their_order_and_can_be_failed_at_any_time() {
         let config = ProducerConfig { compression: Codec::Zstd(None), batch_bytes: 1, ..ProducerConfig::default() };
-        let (accumulator, topic) = (Arc::new(Accumulator::new(config)), TopicName::new("t").expect("valid"));
+        let accumulator = Arc::new(Accumulator::new(config));
+        let topic = TopicName::new("t").expect("valid");
         let queue = PartitionQueue::new(TopicPartition { topic, partition: PartitionIndex::new(0).expect("valid") });
         // The small batches bypass the pool, and must not overtake the others.
         let lengths = [1 << 20, 10, POOLED_BYTES_MIN, 10, 1 << 19, 1 << 18, 10, 1 << 17];

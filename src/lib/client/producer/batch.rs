@@ -46,7 +46,8 @@ pub(super) struct Batch {
 impl Batch {
     pub(super) fn seal(open: OpenBatch, identity: Option<Identity>, sequence: Sequence) -> Batch {
         let OpenBatch { mut builder, tags, waiters, opened, charged, .. } = open;
-        let (uncompressed_len, records_count) = (builder.bytes_len(), builder.records_count());
+        let uncompressed_len = builder.bytes_len();
+        let records_count = builder.records_count();
         if identity.is_some_and(|identity| identity.transactional) {
             builder.set_attributes(Attributes::default().transactional());
         }

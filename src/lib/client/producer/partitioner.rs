@@ -221,7 +221,8 @@ mod tests {
     #[test]
     fn partition_with_a_backlog_is_avoided() {
         let shares = |backlogs: &[usize]| {
-            let (mut selector, mut hits) = (PartitionSelector::new(Partitioner::Sticky, 42, 0), vec![0; backlogs.len()]);
+            let mut selector = PartitionSelector::new(Partitioner::Sticky, 42, 0);
+            let mut hits = vec![0; backlogs.len()];
             let all = Vec::from_iter(0..backlogs.len());
             (0..6000).for_each(|_| hits[selector.choose(None, 1, all.len(), &all, |number| backlogs[number])] += 1);
             hits.into_iter().map(|hits| (hits + 300) / 600).collect::<Vec<_>>()

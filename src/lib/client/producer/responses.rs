@@ -158,7 +158,8 @@ impl Sender {
 
     /// Fails a batch that may have been appended.
     fn fail_in_doubt(&mut self, tp: &TopicPartition, mut batch: Batch, failure: ClientError) {
-        (batch.in_doubt, batch.may_be_stored) = (self.identity != IdentityState::None, true);
+        batch.in_doubt = self.identity != IdentityState::None;
+        batch.may_be_stored = true;
         self.fail(tp, batch, failure);
     }
 

@@ -120,7 +120,8 @@ impl PartitionSendState {
     /// Records the acknowledgement of a batch that ends before sequence `end`.
     pub(super) fn on_acknowledged(&mut self, identity: Option<Identity>, end: Sequence) {
         self.last_acknowledged = Some(Instant::now());
-        (self.failing_since, self.last_error) = (None, None);
+        self.failing_since = None;
+        self.last_error = None;
         self.accepted_id = identity.map(|identity| identity.id).filter(|_| self.is_in_flight() || self.has_batches());
         if self.acknowledged_end.is_none_or(|known| known.is_before(end)) {
             self.acknowledged_end = Some(end);
@@ -130,7 +131,9 @@ impl PartitionSendState {
     /// Handles the acknowledgement of part of an in-doubt batch. It proves that neither the original nor any later batch was appended.
     pub(super) fn clear_doubts(&mut self) {
         for batch in &mut self.retries {
-            (batch.in_doubt, batch.may_be_stored, batch.is_part_of_in_doubt) = (false, false, false);
+            batch.in_doubt = false;
+            batch.may_be_stored = false;
+            batch.is_part_of_in_doubt = false;
         }
     }
 
@@ -241,7 +244,10 @@ impl PartitionSendState {
     pub(super) fn renew(&mut self, identity: Identity) {
         assert!(!self.is_in_flight(), "an identity changes only when nothing is in flight");
         assert!(!self.has_in_doubt(), "an identity changes only when no batch is in doubt");
-        (self.acknowledged_end, self.gap_start, self.accepted_id, self.is_blocked) = (None, None, None, false);
+        self.acknowledged_end = None;
+        self.gap_start = None;
+        self.accepted_id = None;
+        self.is_blocked = false;
         self.resequence(0, Some(identity), Sequence::ZERO);
     }
 

@@ -409,7 +409,8 @@ impl Sender {
             IdentityState::Stale(identity) => (Some(*identity), true),
             IdentityState::Needed | IdentityState::Requested => return Next::Later,
         };
-        let (linger, by_default) = (self.accumulator.config.linger, self.default_linger());
+        let linger = self.accumulator.config.linger;
+        let by_default = self.default_linger();
         let Some(send_state) = self.partitions.get_mut(tp) else { return Next::Nothing };
         if !send_state.may_send_to(leader, identity) {
             return Next::Later;

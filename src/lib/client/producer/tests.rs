@@ -30,7 +30,8 @@ fn cluster(topic_id: u8, leaders: &[Option<i32>]) -> Cluster {
 /// Creates an unconnected producer with this metadata, and a writer that switches partitions for every record without a key.
 async fn writer(known: Cluster, adaptive: bool) -> (Producer, TopicWriter) {
     let mut config = ClientConfig::new("127.0.0.1:1");
-    (config.producer.batch_bytes, config.producer.adaptive) = (1, adaptive);
+    config.producer.batch_bytes = 1;
+    config.producer.adaptive = adaptive;
     let client = Client::new(config);
     client.update_cluster(|cluster| *cluster = known);
     let producer = Producer::new(&client, |_| ());

@@ -144,7 +144,8 @@ impl Transactions {
             self.init_producer_id().await?;
         }
         let mut state = self.state();
-        (state.open, state.is_registered) = (true, false);
+        state.open = true;
+        state.is_registered = false;
         Ok(())
     }
 
@@ -279,7 +280,8 @@ impl Transactions {
     pub(super) async fn end(&self, committed: bool) -> Result<(), ClientError> {
         let (identity, is_implicit) = {
             let mut state = self.state();
-            (state.open, state.abort_error) = (false, None);
+            state.open = false;
+            state.abort_error = None;
             state.ended_count += 1;
             self.changed.notify_waiters();
             state.partitions.clear();
@@ -336,7 +338,8 @@ impl Transactions {
     fn renew(&self, id: i64, epoch: i16) {
         let mut state = self.state();
         state.identity = Identity { id, epoch, transactional: true };
-        (state.renewed, state.needs_new_epoch) = (true, false);
+        state.renewed = true;
+        state.needs_new_epoch = false;
     }
 
     /// Requests a producer id, or the next epoch of the current one (KIP-360).
@@ -555,7 +558,9 @@ mod tests {
         let address = socket.local_addr().expect("is bound").to_string();
         let client = |api_timeout| {
             let mut config = crate::client::ClientConfig::new(&address);
-            (config.api_timeout, config.retry_backoff, config.retry_backoff_max) = (api_timeout, UNREACHABLE_TIMEOUT, UNREACHABLE_TIMEOUT);
+            config.api_timeout = api_timeout;
+            config.retry_backoff = UNREACHABLE_TIMEOUT;
+            config.retry_backoff_max = UNREACHABLE_TIMEOUT;
             Client::new(config)
         };
         transactions.client = client(2 * UNREACHABLE_TIMEOUT);

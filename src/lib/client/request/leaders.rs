@@ -54,7 +54,8 @@ impl Client {
             let mut requests = JoinSet::new();
             for (leader, partitions) in routing.group_by_leader().await? {
                 let request = build(&Vec::from_iter(partitions.iter().map(|tp| (tp.clone(), params[tp].clone()))));
-                let (client, timeout) = (self.clone(), routing.time_left());
+                let client = self.clone();
+                let timeout = routing.time_left();
                 requests.spawn(async move {
                     (partitions, client.request(Target::Broker(leader), &request).total_timeout(timeout).send().await)
                 });

@@ -60,7 +60,8 @@ impl SecretCache {
         let now = Instant::now();
         let cached = self.0.borrow().usable(now).cloned();
         if self.0.send_if_modified(|state| state.start_refresh(now)) {
-            let (cache, panicked) = (Arc::clone(self), no_token(source, "internal error"));
+            let cache = Arc::clone(self);
+            let panicked = no_token(source, "internal error");
             let refresh = move || cache.finish_refresh(catch_unwind(AssertUnwindSafe(fetch)).unwrap_or_else(|_| Err(panicked.into())));
             if let Err(error) = spawn_detached("credentials", Box::new(refresh)) {
                 self.finish_refresh(Err(no_token(source, error).into()));
@@ -136,7 +137,8 @@ mod tests {
 
     #[test]
     fn a_token_is_refreshed_early_and_outlasts_a_provider_outage() {
-        let (mut state, started) = (CacheState::default(), Instant::now());
+        let mut state = CacheState::default();
+        let started = Instant::now();
         // The time, the usable token, whether a refresh starts, and the provider's response: a token for 90 s, `!` or `429` for a failure,
         // or nothing yet.
         for (second, usable, refreshes, response) in [
@@ -170,7 +172,8 @@ mod tests {
 
     #[test]
     fn a_valid_token_is_returned_without_waiting_for_the_provider() {
-        let (cache, lifetime) = (Arc::<SecretCache>::default(), Duration::from_secs(400));
+        let cache = Arc::<SecretCache>::default();
+        let lifetime = Duration::from_secs(400);
         let requested_at = Instant::now().checked_sub(lifetime / 4 * 3).expect("is a time");
         cache.0.send_modify(|state| state.issued = Some(Issued { text: Password::new("old"), requested_at, lifetime }));
         let (_respond, response) = std::sync::mpsc::channel();

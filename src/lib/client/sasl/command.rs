@@ -53,7 +53,8 @@ impl SecretCommand {
 
     /// Returns the cached secret, and runs the program if that is about to expire.
     pub async fn get(&self, Invocation { timeout, parse, failure, diagnostics }: Invocation<'_>) -> Result<Secret, ClientError> {
-        let (command, source) = (self.clone(), self.to_string());
+        let command = self.clone();
+        let source = self.to_string();
         let fetch = move || {
             let requested_at = Instant::now();
             match command.run(timeout).and_then(|stdout| parse(&stdout).map_err(str::to_owned)) {
@@ -67,7 +68,8 @@ impl SecretCommand {
     /// Returns stdout, or why the program failed. Blocks.
     fn run(&self, timeout: Duration) -> Result<String, String> {
         let mut child = self.spawn().map_err(|error| format!("cannot run it: {error}"))?;
-        let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+        let mut stdout = Vec::new();
+        let mut stderr = Vec::new();
         let status = wait(&mut child, timeout, [&mut stdout, &mut stderr]).map_err(|error| {
             let _ = child.kill().and_then(|()| child.wait());
             error.to_string()

@@ -49,7 +49,9 @@ impl CredentialProvider {
         if let Some(path) = url.strip_prefix("file:") {
             return validate(&text::read(path).map_err(|error| no_token(url, error))?, url).map(Secret::new);
         }
-        let (oauth, endpoint, options) = (config.oauth.clone(), url.clone(), self.options.clone());
+        let oauth = config.oauth.clone();
+        let endpoint = url.clone();
+        let options = self.options.clone();
         self.tokens.get(url, Box::new(move || request_token(&oauth, &endpoint, &options))).await
     }
 
@@ -60,7 +62,8 @@ impl CredentialProvider {
             return Err(ClientError::Usage(NO_TOKEN_SOURCE));
         }
         let Some(command) = command else { return validate(config.password.reveal(), "sasl.password").map(Secret::new) };
-        let (token, source) = (self.password(config).await?, command.to_string());
+        let token = self.password(config).await?;
+        let source = command.to_string();
         validate(token.text.reveal(), &source).inspect_err(|_| {
             token.invalidate();
             self.options.diagnostics.record_auth(&source, Some(AuthFailure::Command));
@@ -72,7 +75,8 @@ impl CredentialProvider {
 /// Returns the output of `sasl.password.command`, or `configured` if there is no command.
 async fn command_output_or(options: &ConnectOptions, configured: &Password) -> Result<Secret, ClientError> {
     let Some(command) = &options.command else { return Ok(Secret::new(configured.clone())) };
-    let (timeout, diagnostics) = (options.command_timeout(), &options.diagnostics);
+    let timeout = options.command_timeout();
+    let diagnostics = &options.diagnostics;
     command.get(Invocation { timeout, parse: first_line, failure: AuthFailure::Command, diagnostics }).await
 }
 
@@ -82,8 +86,10 @@ fn request_token(oauth: &OAuthConfig, url: &str, options: &ConnectOptions) -> Re
         "" => block_on(command_output_or(options, &oauth.client_secret))?,
         _ => Secret::new(oauth.client_secret.clone()),
     };
-    let (diagnostics, requested_at) = (&options.diagnostics, Instant::now());
-    let (id, secret) = (oauth.client_id.as_str(), client_secret.text.reveal());
+    let diagnostics = &options.diagnostics;
+    let requested_at = Instant::now();
+    let id = oauth.client_id.as_str();
+    let secret = client_secret.text.reveal();
     if id.is_empty() || secret.is_empty() {
         return Err(ClientError::Usage(NO_CLIENT_CREDENTIALS).into());
     }
@@ -101,7 +107,8 @@ fn request_token(oauth: &OAuthConfig, url: &str, options: &ConnectOptions) -> Re
     let response = http.send(&Method::POST, "", Some(HttpBody { content_type: "application/x-www-form-urlencoded", text: &form }));
     diagnostics.record_connect(url, response.as_ref().err().and_then(ConnectFailure::from_io));
     let response = response.map_err(|error| no_token(url, error))?;
-    let (status, body) = (response.status, serde_json::from_slice(&response.body).unwrap_or(Value::Null));
+    let status = response.status;
+    let body = serde_json::from_slice(&response.body).unwrap_or(Value::Null);
     if !status.is_success() {
         let words = ["error", "error_description"].into_iter().filter_map(|key| body[key].as_str());
         let reason = words.fold(format!("HTTP {status}"), |reason, words| format!("{reason}: {}", sanitize(words)));

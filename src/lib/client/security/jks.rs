@@ -36,7 +36,9 @@ pub fn entries(file: &[u8]) -> Option<Vec<Entry<'_>>> {
     let has_type_names = input.number(4).filter(|version| (1..=2).contains(version))? == 2;
     let mut entries = Vec::new();
     for _ in 0..input.number(4)? {
-        let (tag, name, _time) = (input.number(4)?, input.length_prefixed(2)?, input.take(8)?);
+        let tag = input.number(4)?;
+        let name = input.length_prefixed(2)?;
+        let _time = input.take(8)?;
         let (encrypted_key, count) = match tag {
             1 => (Some(input.length_prefixed(4)?), input.number(4)?),
             2 => (None, 1),

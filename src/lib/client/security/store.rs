@@ -249,7 +249,8 @@ fn wrap_in_pkcs12(encrypted_key: &[u8]) -> der::Result<Vec<u8>> {
         tagged(Tag::Sequence, &[kind.to_der()?, inside].concat())
     };
     let list_of = |one: Vec<u8>| of_kind(DATA, &tagged(Tag::OctetString, &tagged(Tag::Sequence, &one)?)?);
-    let (version, safes) = (3_u8.to_der()?, list_of(list_of(of_kind(KEY_BAG, encrypted_key)?)?)?);
+    let version = 3_u8.to_der()?;
+    let safes = list_of(list_of(of_kind(KEY_BAG, encrypted_key)?)?)?;
     tagged(Tag::Sequence, &[version, safes].concat())
 }
 
@@ -401,7 +402,8 @@ mod tests {
                 let all: String = names.iter().map(|name| std::fs::read_to_string(path(name)).expect("is there")).collect();
                 Some(StoreSource::Text(Password::new(all.replace('\n', separator))))
             };
-            let (source, key) = (text(&["client.pem", "ca.pem"]), text(&["client-locked.pem"]));
+            let source = text(&["client.pem", "ca.pem"]);
+            let key = text(&["client-locked.pem"]);
             check(own(&KeyStore { source, key, password: None, key_password: password("key-pw") }), Ok(&["client", "ca"]), separator);
         }
     }

@@ -89,7 +89,8 @@ impl TrustedCertificates {
         let has_signed = |authority: X509Certificate<'_>| {
             let is_its_issuer = authority.subject().as_raw() == certificate.issuer().as_raw();
             let may_sign = is_authority(&authority) && !is_constrained(&authority);
-            let (message, signature) = (certificate.tbs_certificate.as_ref(), &certificate.signature_value.data);
+            let message = certificate.tbs_certificate.as_ref();
+            let signature = &certificate.signature_value.data;
             is_its_issuer && may_sign && verify_signature(&authority, algorithms().all, message, signature)
         };
         match self.all().any(has_signed) {

@@ -265,7 +265,8 @@ impl<'de, const IS_FOR_KLOG: bool> Visitor<'de> for TopicsVisitor<IS_FOR_KLOG> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let (mut topics, mut names) = (Vec::new(), BTreeSet::new());
+        let mut topics = Vec::new();
+        let mut names = BTreeSet::new();
         let mut name_of = |name: &str| reject_duplicate(name, !names.insert(TopicName::new(name).map_err(|error| error.to_string())?));
         while let Some(name) = map.next_key_seed(NameSeed(&mut name_of))? {
             let DescribedTopic { partitions, replicas, configs } =

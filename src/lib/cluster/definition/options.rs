@@ -200,7 +200,8 @@ impl Options {
 
     /// The configs of the listeners that follow the client listener: the exposed one, then the published ones.
     fn listener_configs(&self, node: &NodeState) -> Vec<(String, String)> {
-        let (protocol, published) = (self.protocol(), self.published_listeners(node));
+        let protocol = self.protocol();
+        let published = self.published_listeners(node);
         let mut configs = Vec::new();
         let mut more: Vec<(&str, &str, String)> = Vec::new();
         more.extend(self.expose.iter().map(|host| ("EXPOSED", protocol, format!("{host}:{}", node.exposed_port.unwrap_or(0)))));
@@ -215,7 +216,8 @@ impl Options {
         }
         // A published listener may be named after the client listener's protocol.
         let (first, mut protocols) = if published.is_empty() { (protocol, Vec::new()) } else { ("KLOG", vec![format!("KLOG:{protocol}")]) };
-        let (mut listeners, mut advertised) = (vec![format!("{first}://fd:{}", spawn::CLIENT_LISTENER_FD)], Vec::new());
+        let mut listeners = vec![format!("{first}://fd:{}", spawn::CLIENT_LISTENER_FD)];
+        let mut advertised = Vec::new();
         for ((name, protocol, address), descriptor) in more.into_iter().zip(spawn::EXPOSED_LISTENER_FD..) {
             listeners.push(format!("{name}://fd:{descriptor}"));
             advertised.push(format!("{name}://{address}"));

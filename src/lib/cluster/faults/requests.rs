@@ -39,7 +39,8 @@ pub async fn add_request_fault(home: &Home, spec: &FaultSpec) -> Result<StoredFa
 /// Removes the request faults with these ids, or all of them if `ids` is empty. Returns the removed ids. An unknown id removes nothing.
 pub async fn remove_request_faults(home: &Home, ids: &[u64]) -> Result<Vec<u64>, ClusterError> {
     let _lock = home.lock(LockScope::Faults).await?;
-    let (state, existing) = (Cluster::peek(home)?, store::ids(home.folder()).map_err(io_error_at(home.folder()))?);
+    let state = Cluster::peek(home)?;
+    let existing = store::ids(home.folder()).map_err(io_error_at(home.folder()))?;
     if let Some(id) = ids.iter().find(|id| !existing.contains(id)) {
         return Err(failed(format!("cannot remove fault {id}"), "it does not exist; see 'klog cluster fault list'".to_owned()));
     }
@@ -109,7 +110,8 @@ fn remove(home: &Home, is_selected: &dyn Fn(u64) -> bool) -> Result<Vec<u64>, Cl
 
 /// Makes every running node read the faults. Returns the first failure, which includes a node that has not found the fault `expected`.
 async fn load_on_nodes(home: &Home, state: &ClusterState, expected: Option<u64>) -> Result<(), ClusterError> {
-    let (secret, mut outcome) = (home.secret()?, Ok(()));
+    let secret = home.secret()?;
+    let mut outcome = Ok(());
     let is_running = |node: &&NodeState| node.state() == State::Running;
     for node in state.nodes.iter().filter(is_running) {
         let load = async {

@@ -65,7 +65,8 @@ impl RequestTrace {
             is_stopping: false,
         };
         for node in state.nodes.iter().filter(|node| node.state() == State::Running) {
-            let (id, context) = (node.id(), format!("cannot trace node {}", node.id()));
+            let id = node.id();
+            let context = format!("cannot trace node {}", node.id());
             let result = Ok(trace.connect(node).await.map_err(|error| node_failed(context, id, &error))?);
             trace.polled.push(id);
             trace.polls.spawn(Box::pin(async move { Poll { id, is_first: false, is_last: false, result } }) as PollFuture);
@@ -124,7 +125,8 @@ impl RequestTrace {
         }
         for node in &state.nodes {
             if !self.polled.contains(&node.id()) && is_running(node) {
-                let (id, connect) = (node.id(), self.connect(node));
+                let id = node.id();
+                let connect = self.connect(node);
                 self.polled.push(id);
                 self.polls.spawn(Box::pin(async move { Poll { id, is_first: true, is_last: false, result: connect.await } }) as PollFuture);
             }
@@ -134,7 +136,9 @@ impl RequestTrace {
 
     /// Connects to a node and makes the first poll, which does not wait.
     fn connect(&self, node: &NodeState) -> impl Future<Output = Result<(PeerConnection, TraceResponse), PeerError>> + Send + use<> {
-        let (id, address, secret) = (node.id(), node.internal_address(), self.secret.clone());
+        let id = node.id();
+        let address = node.internal_address();
+        let secret = self.secret.clone();
         let request = TraceRequest { max_wait_ms: 0, ..self.request.clone() };
         async move {
             let connection = probe::connect_internal(&address, id, &secret, REQUEST_TIMEOUT).await?;

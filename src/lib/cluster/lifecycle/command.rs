@@ -66,7 +66,8 @@ pub async fn run(
     let mut watch = Watch::new(home, state);
     let mut interrupts = SignalsInfo::<WithRawSiginfo>::new([SIGINT])?;
     // SIGQUIT (Ctrl-\) is also meant for the command. A JVM, for example, prints its threads and continues.
-    let (mut quits, mut quit) = (SignalsInfo::<WithRawSiginfo>::new([SIGQUIT])?, signal(SignalKind::quit())?);
+    let mut quits = SignalsInfo::<WithRawSiginfo>::new([SIGQUIT])?;
+    let mut quit = signal(SignalKind::quit())?;
     // If SIGCHLD was inherited as ignored, the kernel would discard the command's exit status.
     let _children = signal(SignalKind::child())?;
     let mut command = Command::new(name);
@@ -128,7 +129,8 @@ impl Home {
     /// Returns the environment variables that tell an application where to find this cluster and its services.
     #[doc(hidden)]
     pub fn variables(&self, state: &ClusterState) -> Vec<(&'static str, OsString)> {
-        let (brokers, published) = (state.brokers().into(), state.application_brokers().into());
+        let brokers = state.brokers().into();
+        let published = state.application_brokers().into();
         let mut variables = vec![("KLOG_BROKERS", brokers), ("BOOTSTRAP_SERVERS", published), (VARIABLE, self.folder().into())];
         variables.extend(self.services().into_iter().filter_map(|status| Some((status.service.url_variable(), status.url?.into()))));
         if let Some([java, librdkafka]) = state.client_files() {

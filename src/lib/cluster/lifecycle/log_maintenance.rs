@@ -48,7 +48,8 @@ pub struct MaintainedReplica {
 ///
 /// Returns [`ClusterError::WrongState`] or [`ClusterError::CutOff`] before it changes anything if a replica is down or isolated.
 pub async fn maintain_logs(home: &Home, topic: &TopicInfo, action: LogAction) -> Result<Vec<MaintainedReplica>, ClusterError> {
-    let (state, secret) = (Cluster::peek(home)?, home.secret()?);
+    let state = Cluster::peek(home)?;
+    let secret = home.secret()?;
     let has_replica = |id: &BrokerId| topic.partitions.iter().any(|partition| partition.replicas.contains(id));
     for id in topic.partitions.iter().flat_map(|partition| &partition.replicas) {
         check_running(&state, *id)?;

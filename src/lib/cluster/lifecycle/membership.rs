@@ -251,7 +251,9 @@ impl Cluster {
     }
 
     async fn wait_for_reassignments(&self, client: &Client, id: BrokerId, moves: &[PlannedReassignment]) -> Result<(), ClusterError> {
-        let (mut remaining_count, mut copied, mut since) = (moves.len(), 0, Instant::now());
+        let mut remaining_count = moves.len();
+        let mut copied = 0;
+        let mut since = Instant::now();
         loop {
             let cluster = client.metadata(Topics::All).await?;
             let held: BTreeSet<TopicPartition> = cluster.topics.values().flat_map(|topic| held_by(topic, id)).collect();

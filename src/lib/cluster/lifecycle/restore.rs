@@ -146,7 +146,8 @@ impl Cluster {
     #[doc(hidden)]
     pub async fn replace_data(&mut self, staged: StagedData, program: &Path) -> Result<(), ClusterError> {
         self.state.nodes.iter().filter(|node| node.alive().is_none()).try_for_each(start::check_data_unlocked)?;
-        let (ids, mut stopped) = (self.state.ids(), self.state.clone());
+        let ids = self.state.ids();
+        let mut stopped = self.state.clone();
         let mut processes = Vec::new();
         for id in &ids {
             processes.extend(stopped.set_desired(*id, DesiredState::Stopped)?.alive().cloned());

@@ -283,7 +283,9 @@ impl Cluster {
             // A launcher that was killed may have left a process without a record.
             self.stop_services(&[service]).await;
         }
-        let (mut address, out, log_from) = (self.service_address(service), format!("{service}.out"), spawn::log_len(&log));
+        let mut address = self.service_address(service);
+        let out = format!("{service}.out");
+        let log_from = spawn::log_len(&log);
         // The service itself would only warn.
         if is_ipv6_loopback_in_use(address) && !self.home.has_had_port(address.port()) {
             return Err(self.service_port_error(service, address.port()));
@@ -332,7 +334,8 @@ impl Cluster {
 
     /// Uses the requested port, or else the first free one of the previous port, the usual port and any port.
     fn service_address(&self, service: Service) -> SocketAddr {
-        let (options, spec) = (&self.state.options, service.spec());
+        let options = &self.state.options;
+        let spec = service.spec();
         let ip = options.exposed_ip().filter(|_| spec.is_exposed).unwrap_or(HOST);
         let previous = self.home.record(service).map(|record| record.address.port());
         let usual = self.state.nodes.first().filter(|node| node.port == KAFKA_PORT).map(|_| spec.usual_port);

@@ -132,7 +132,8 @@ impl Plan {
             cluster.tell_faults().await?;
         }
         let missing: Vec<BrokerId> = cluster.state.nodes.iter().filter(|node| !node.state().lives()).map(NodeState::id).collect();
-        let (was_recovered, before) = (recovered.is_some(), before.or(recovered));
+        let was_recovered = recovered.is_some();
+        let before = before.or(recovered);
         let mut undo = undo.unwrap_or_else(|| {
             StartGuard::new(&self.home, before.clone().map_or(PreviousState::NoState, |state| PreviousState::Saved(Box::new(state))))
         });
@@ -231,7 +232,8 @@ impl Plan {
         if let Some(nodes) = &self.nodes {
             let requested: Vec<BrokerId> = nodes.iter().map(|node| node.id).collect();
             if requested != state.ids() {
-                let (has, requested) = (error::format_nodes(&state.ids()), error::format_nodes(&requested));
+                let has = error::format_nodes(&state.ids());
+                let requested = error::format_nodes(&requested);
                 return Err(ClusterError::Different { name: state.name, has, asked: requested });
             }
         }
@@ -249,7 +251,9 @@ impl Plan {
     /// Applies the requested ports, or the default for a new cluster. Ports cannot change while any node is alive, because clients know
     /// them.
     fn set_ports(&self, state: &mut ClusterState) -> Result<(), ClusterError> {
-        let (is_running, is_unplaced, name) = (!state.living().is_empty(), state.is_unplaced(), state.name.clone());
+        let is_running = !state.living().is_empty();
+        let is_unplaced = state.is_unplaced();
+        let name = state.name.clone();
         let described = self.nodes.as_deref().unwrap_or_default();
         let choice = self.port.or(is_unplaced.then_some(self.port_default));
         for (index, node) in state.nodes.iter_mut().enumerate() {

@@ -85,7 +85,8 @@ pub enum QueryConnection {
 impl QueryConnection {
     /// Returns `None` if the node does not accept a client connection within `time_limit`.
     pub async fn open(state: &ClusterState, node: &NodeState, time_limit: Duration) -> Option<QueryConnection> {
-        let (address, security) = (node.address(), state.security());
+        let address = node.address();
+        let security = state.security();
         // ApiVersions needs no authentication, which would cost a password hash at every poll.
         connect(&address, &SecurityConfig { login: false, ..security.clone() }, time_limit).await.ok()?;
         if let Some(Ok(Some(secret))) = state.dir().map(|dir| Home::at(dir).read_secret())

@@ -139,7 +139,8 @@ async fn query_all(state: &ClusterState) -> (Option<NodeView>, BTreeMap<BrokerId
     // Each step has its own timeout, but their sum is too long for an interactive command.
     let query = |node| async move { (NodeState::id(node), timeout(2 * REQUEST_TIMEOUT, query_node(state, node)).await.ok().flatten()) };
     let queries: Vec<_> = running.map(query).collect();
-    let (mut best, mut responded) = (None::<NodeView>, BTreeMap::new());
+    let mut best = None::<NodeView>;
+    let mut responded = BTreeMap::new();
     for (id, view) in concurrently(queries).await {
         responded.insert(id, view.is_some());
         let Some(view) = view else { continue };

@@ -96,7 +96,8 @@ impl Watch {
     }
 
     fn poll_state(&mut self, node: &NodeState) -> Option<Change> {
-        let (id, now) = (node.id(), (node.state(), node.process.clone()));
+        let id = node.id();
+        let now = (node.state(), node.process.clone());
         let before = self.last_states.insert(id, now.clone());
         if before.as_ref() == Some(&now) {
             return None;

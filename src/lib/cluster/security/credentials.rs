@@ -86,7 +86,8 @@ fn certificates(ca_key: KeyPair, options: &Options) -> Result<(String, String), 
     broker.use_authority_key_identifier_extension = true;
     broker.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     broker.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    let (ca_pem, key) = (ca.self_signed(&ca_key)?.pem(), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?);
+    let ca_pem = ca.self_signed(&ca_key)?.pem();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     Ok((ca_pem, key.serialize_pem() + &broker.signed_by(&key, &Issuer::new(ca, ca_key))?.pem()))
 }
 
@@ -138,10 +139,12 @@ pub fn write_client_files(home: &Home, state: &ClusterState) -> Result<(), Clust
 }
 
 fn client_properties(state: &ClusterState, brokers: &str, url_of: &dyn Fn(Service) -> Option<String>) -> [String; 2] {
-    let (options, security) = (&state.options, state.security());
+    let options = &state.options;
+    let security = state.security();
     let password = security.password.reveal();
     let mut common = format!("bootstrap.servers={brokers}\nsecurity.protocol={}\n", options.protocol());
-    let (mut java, mut librdkafka) = (String::new(), String::new());
+    let mut java = String::new();
+    let mut librdkafka = String::new();
     if options.tls {
         let ca = state.path(CA).display().to_string();
         java += &format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", java_escaped(&ca));

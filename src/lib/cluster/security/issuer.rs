@@ -68,7 +68,8 @@ impl TokenIssuer {
     /// Like [`TokenIssuer::serve`], for a listener that may have a second socket.
     #[doc(hidden)]
     pub async fn serve_from(self, mut listener: Acceptor) -> io::Result<()> {
-        let (issuer, mut connections) = (Arc::new(self), JoinSet::new());
+        let issuer = Arc::new(self);
+        let mut connections = JoinSet::new();
         loop {
             if connections.len() == CONNECTIONS_MAX {
                 connections.join_next().await;

@@ -102,7 +102,8 @@ fn remove_node_files(data: &Path) -> io::Result<()> {
     // Remove the meta file last, so that a retry after an interruption still recognizes the directory.
     entries.order_by_key(|entry| entry.file_name() == META);
     for entry in entries {
-        let (path, is_dir) = (entry.path(), entry.file_type()?.is_dir());
+        let path = entry.path();
+        let is_dir = entry.file_type()?.is_dir();
         let Ok(name) = entry.file_name().into_string() else { continue };
         // A node's `.tmp` entries are always files, so such a directory is the user's.
         let is_copy = is_dir && name.ends_with(".tmp");

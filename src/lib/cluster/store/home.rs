@@ -303,7 +303,8 @@ impl Home {
 
     /// Atomically replaces a file with one that only the owner can read, unless it already has this content.
     pub(in crate::cluster) fn write_private(&self, name: &str, text: &str) -> Result<(), ClusterError> {
-        let (path, temporary) = (self.dir.join(name), self.dir.join(format!("{name}.tmp")));
+        let path = self.dir.join(name);
+        let temporary = self.dir.join(format!("{name}.tmp"));
         if fs::read(&path).is_ok_and(|old| old == text.as_bytes()) {
             return Ok(());
         }
@@ -460,7 +461,8 @@ fn is_cluster_file(name: &str) -> bool {
 
 /// Whether `path` still refers to the open `file`.
 pub(in crate::cluster) fn is_same_file(file: &File, path: &Path) -> bool {
-    let (held, current) = (file.metadata(), fs::metadata(path));
+    let held = file.metadata();
+    let current = fs::metadata(path);
     held.is_ok_and(|held| current.is_ok_and(|current| (held.dev(), held.ino()) == (current.dev(), current.ino())))
 }
 
@@ -556,7 +558,8 @@ mod tests {
     /// Otherwise a subcommand would ignore the profile and connect to other brokers.
     #[test]
     fn unreadable_klog_directory_is_not_absent() {
-        let (dir, denied) = (tempfile::tempdir().unwrap(), io::Error::from(io::ErrorKind::PermissionDenied));
+        let dir = tempfile::tempdir().unwrap();
+        let denied = io::Error::from(io::ErrorKind::PermissionDenied);
         let path = dir.path().join("klog/config.yaml");
         assert!(is_absent(&path, &denied));
         fs::create_dir(dir.path().join("klog")).unwrap();

@@ -46,7 +46,8 @@ pub fn adopt(home: &Home, state: &mut ClusterState) {
     for (pid, args) in spawn::running_nodes_of(home.folder()) {
         let node = id_in(&args).and_then(|id| state.node_mut(id).ok()).filter(|node| node.alive().is_none());
         if let (Some(node), Some(process)) = (node, Process::of(pid)) {
-            (node.process, node.wanted) = (Some(process), DesiredState::Running);
+            node.process = Some(process);
+            node.wanted = DesiredState::Running;
         }
     }
 }

@@ -14,7 +14,8 @@ use crate::cluster::ClusterState;
 /// Returns `state` with its name and paths adjusted to `home`, if it was written for another directory.
 pub fn relocate(home: &Home, mut state: ClusterState) -> ClusterState {
     let Some(old_dir) = written_for(home, &state) else { return state };
-    let (is_copy, original) = (old_dir.is_dir(), Home::at(&old_dir).read_as_written().ok().flatten());
+    let is_copy = old_dir.is_dir();
+    let original = Home::at(&old_dir).read_as_written().ok().flatten();
     // Data outside the cluster's directory was not copied. It stays with the original, so that removing the copy cannot delete it.
     let belongs_to_original =
         |data: &Path| is_copy && original.as_ref().is_none_or(|original| original.nodes.iter().any(|node| node.data.as_path() == data));
@@ -29,7 +30,9 @@ pub fn relocate(home: &Home, mut state: ClusterState) -> ClusterState {
         node.log = log_path(home, id);
         if is_copy {
             // The processes belong to the original, and the copy must be free to choose other ports.
-            (node.process, node.wanted, node.port_fixed) = (None, DesiredState::Stopped, false);
+            node.process = None;
+            node.wanted = DesiredState::Stopped;
+            node.port_fixed = false;
         }
     }
     if is_copy {
@@ -73,7 +76,9 @@ mod tests {
             fs::write(data.join(RECORDS), "kept").unwrap();
             let id = BrokerId::new(id).unwrap();
             let mut node = NodeState::new(id, data, log_path(&home, id));
-            (node.port, node.port_fixed, node.wanted) = (9092, true, DesiredState::Running);
+            node.port = 9092;
+            node.port_fixed = true;
+            node.wanted = DesiredState::Running;
             node.process = Process::of(std::process::id().cast_signed());
             node
         };
@@ -106,7 +111,8 @@ mod tests {
     async fn moved_directory_keeps_its_processes_and_data() {
         let dir = tempfile::tempdir().unwrap();
         let (home, state) = cluster(dir.path());
-        let (secret, moved) = (home.secret().unwrap(), Home::at(&dir.path().join("shop")));
+        let secret = home.secret().unwrap();
+        let moved = Home::at(&dir.path().join("shop"));
         fs::rename(home.folder(), moved.folder()).unwrap();
         let cluster = Cluster::open(&moved).await.unwrap();
         assert_eq!((cluster.state().name.as_str(), moved.secret().unwrap()), ("shop", secret));

@@ -87,7 +87,9 @@ impl Cluster {
     pub async fn save_snapshot(&self, name: &str) -> Result<Snapshot, ClusterError> {
         let parent = self.home.folder().join(SNAPSHOTS);
         let name = check_snapshot_name(name).map_err(|reason| self.state.invalid(reason))?;
-        let (new, old, dir) = (parent.join(NEW), parent.join(OLD), parent.join(&name));
+        let new = parent.join(NEW);
+        let old = parent.join(OLD);
+        let dir = parent.join(&name);
         let prepare = || remove_tree(&old).and_then(|()| remove_tree(&new)).and_then(|()| fs::create_dir_all(&new));
         prepare().map_err(io_error_at(&new))?;
         checkpoint_logs(&self.state, &self.home.secret()?).await;

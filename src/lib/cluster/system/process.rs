@@ -130,7 +130,8 @@ impl Process {
                 let _ = poll(&mut [PollFd::new(&handle, PollFlags::IN)], Some(&timeout));
             }
             Err(_) => {
-                let (deadline, mut pause) = (Instant::now() + within, POLL_INTERVAL);
+                let deadline = Instant::now() + within;
+                let mut pause = POLL_INTERVAL;
                 while self.current_state() != ProcessState::Gone && Instant::now() < deadline {
                     std::thread::park_timeout(pause);
                     pause = (2 * pause).min(POLL_INTERVAL_MAX);

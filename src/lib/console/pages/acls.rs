@@ -59,7 +59,8 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
     let known = RESOURCES.into_iter().find(|(kind, _)| kind.name() == request.text("resource"));
     let (kind, flag) = known.ok_or_else(|| PageError::invalid("select a resource type"))?;
     let is_cluster = kind == ResourceKind::Cluster;
-    let (user, name) = (request.text("user").trim(), if is_cluster { CLUSTER_NAME } else { request.text("name").trim() });
+    let user = request.text("user").trim();
+    let name = if is_cluster { CLUSTER_NAME } else { request.text("name").trim() };
     if name.is_empty() {
         return Err(PageError::invalid(format!("enter the name of a {}, a prefix followed by *, or * for all", kind.name())));
     }

@@ -55,7 +55,8 @@ pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
     ids.extend(local.iter().flat_map(|state| state.ids()));
     let isolated = local.as_ref().map(|state| state.apart()).unwrap_or_default();
     let describe = |id: BrokerId| {
-        let (broker, node) = (cluster.brokers.get(&id), local.as_ref().and_then(|state| state.node(id).ok()));
+        let broker = cluster.brokers.get(&id);
+        let node = local.as_ref().and_then(|state| state.node(id).ok());
         let process = node.map(|node| node.state());
         let state = match process {
             Some(state) if state != State::Running => state.to_string(),

@@ -55,7 +55,8 @@ fn selected_broker(request: &PageRequest, live: &[BrokerId]) -> Result<BrokerId>
 }
 
 pub async fn alter_topic(request: &PageRequest) -> Result<Response> {
-    let (topic, change) = (request.topic()?, change_of(request));
+    let topic = request.topic()?;
+    let change = change_of(request);
     let name = &change.name;
     if request.has("preview") {
         let subcommand = if request.has("unset") { "topic config unset" } else { "topic config set" };
@@ -74,7 +75,8 @@ pub async fn alter_topic(request: &PageRequest) -> Result<Response> {
 
 /// Changes the default of all brokers, or with `scope=node` the config of one.
 pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
-    let (change, is_for_node) = (change_of(request), request.text("scope") == "node");
+    let change = change_of(request);
+    let is_for_node = request.text("scope") == "node";
     let name = &change.name;
     if request.has("preview") {
         let command = request.command(if request.has("unset") { "config unset" } else { "config set" }).arg(argument_of(&change));
@@ -107,7 +109,9 @@ pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
 
 /// Returns whether a change may delete records on one of the brokers, and a line for each broker that it does not reach.
 async fn effects(admin: &Admin, brokers: &[BrokerId], change: &AlterConfig, source: ConfigSource) -> (bool, String) {
-    let (admin, mut may_delete, mut notes) = (admin.clone().within(DESCRIBE_TIMEOUT), false, String::new());
+    let admin = admin.clone().within(DESCRIBE_TIMEOUT);
+    let mut may_delete = false;
+    let mut notes = String::new();
     let has_override = |entry: &ConfigEntry| entry.name == change.name && entry.source == ConfigSource::Broker && entry.source != source;
     for broker in brokers {
         match admin.try_configs_of(ConfigResource::broker(*broker), true).await {

@@ -28,7 +28,8 @@ const NARROW_CHART_WIDTH: u32 = 480;
 type PlannedOffset = (String, Option<i64>, i64);
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
-    let (client, warnings) = (request.console.client().await?, Warnings::default());
+    let client = request.console.client().await?;
+    let warnings = Warnings::default();
     let admin = topology::best_effort(client);
     let (listings, failed) = admin.list_groups().await?;
     for (broker, error) in failed {
@@ -49,7 +50,8 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
 
 /// Lists the groups that read a topic, with their lag in it.
 pub async fn of_topic(request: &PageRequest) -> Result<Response> {
-    let (topic, warnings) = (topics::find(request).await?.name, Warnings::default());
+    let topic = topics::find(request).await?.name;
+    let warnings = Warnings::default();
     let readers = Box::pin(groups::readers(request.console.client().await?, std::slice::from_ref(&topic), &warnings)).await?;
     let rows = readers.iter().map(|TopicReader { info, lag, .. }| {
         json!({ "name": info.group, "kind": info.kind.as_str(), "state": info.state, "members": info.members_count(), "lag": lag.value() })
@@ -60,7 +62,8 @@ pub async fn of_topic(request: &PageRequest) -> Result<Response> {
 }
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
-    let (state, warnings) = (find(request).await?, Warnings::default());
+    let state = find(request).await?;
+    let warnings = Warnings::default();
     let lags = groups::fetch_lags(request.console.client().await?, &[&state], &warnings).await?;
     let rows = state.rows(&lags);
     let partitions = rows.iter().map(|row| {
@@ -117,7 +120,8 @@ fn member(member: &GroupMember) -> Value {
 
 /// Deletes a group, unless it has committed offsets since the confirmation was requested.
 pub async fn delete(request: &PageRequest) -> Result<Response> {
-    let (state, name) = (find(request).await?, request.text("name"));
+    let state = find(request).await?;
+    let name = request.text("name");
     if state.info.members_count() != Some(0) {
         return Err(PageError::conflict(format!("group '{name}' has active members: stop its consumers first")));
     }
@@ -136,7 +140,8 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
 }
 
 pub async fn preview_reset(request: &PageRequest) -> Result<Response> {
-    let (state, warnings) = (find(request).await?, Warnings::default());
+    let state = find(request).await?;
+    let warnings = Warnings::default();
     let to = if request.has("to") { request.text("to").trim() } else { "earliest" };
     let scope = [request.text("topic"), request.text("partition")].join(":");
     let command = request.command("group reset").arg(&state.info.group).flag("--to", &in_utc(to)).flag("-t", scope.trim_end_matches(':'));
@@ -175,7 +180,9 @@ pub async fn reset(request: &PageRequest) -> Result<Response> {
     let previewed: Vec<PlannedOffset> = serde_json::from_str(request.text("plan")).map_err(|_| malformed())?;
     let offsets = previewed.iter().map(|(tp, _, offset)| TopicPartition::parse(tp).zip(Offset::new(*offset))).collect::<Option<_>>();
     let target = ResetTarget::File { name: "the preview".to_owned(), offsets: offsets.ok_or_else(malformed)? };
-    let (name, client, warnings) = (request.text("name"), request.console.dedicated_client().await?, Warnings::default());
+    let name = request.text("name");
+    let client = request.console.dedicated_client().await?;
+    let warnings = Warnings::default();
     let plan = Box::pin(ResetPlan::new(&client, name, &target, &[], &warnings)).await?;
     if planned_offsets(&plan) != previewed {
         return Err(PageError::conflict("the offsets have changed since the preview: preview the reset again"));

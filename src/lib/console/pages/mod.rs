@@ -125,7 +125,8 @@ pub fn is_section(segment: &str) -> bool {
 }
 
 async fn dispatch(console: Arc<Console>, http: Request, handler: Handler) -> Response {
-    let (mut request, headers) = (PageRequest::new(console, &http), http.headers().clone());
+    let mut request = PageRequest::new(console, &http);
+    let headers = http.headers().clone();
     let response = match request.read_params(http).await {
         Ok(()) => handler(&request).await,
         Err(error) => Err(error),

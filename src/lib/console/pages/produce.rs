@@ -74,7 +74,8 @@ fn digest(schema: &str, text: &str) -> String {
 }
 
 pub async fn send(request: &PageRequest) -> Result<Response> {
-    let (topic, partition) = (request.topic()?, request.number("partition")?.and_then(PartitionIndex::new));
+    let topic = request.topic()?;
+    let partition = request.number("partition")?.and_then(PartitionIndex::new);
     let draft = blocking(request, Draft::parse).await?;
     if request.has("preview") {
         let command = request.command("produce").arg(&topic).flag("-p", request.text("partition")).switch("-J", true);
@@ -101,7 +102,8 @@ async fn risk_of_text(request: &PageRequest) -> Result<Option<String>> {
         return Ok(None);
     }
     let TopicSchemas { selectors, warning } = Box::pin(topic_schemas::detect(request)).await?;
-    let (topic, mismatch) = (request.topic()?, parts.into_iter().zip(selectors).find(|(part, schema)| is_text(*part) && schema.is_some()));
+    let topic = request.topic()?;
+    let mismatch = parts.into_iter().zip(selectors).find(|(part, schema)| is_text(*part) && schema.is_some());
     let risk = mismatch.map(|(part, _)| format!("The {part}s of {topic} have a schema. Its consumers may fail on a record without one."));
     Ok(risk.or(warning.filter(|_| is_text(RecordPart::Value))))
 }
@@ -123,7 +125,8 @@ impl Draft {
                 .map(|(encoding, text)| bytes_of(label, encoding, text))
                 .collect()
         };
-        let (names, values) = (column("header_name", "header name")?, column("header_value", "header value")?);
+        let names = column("header_name", "header name")?;
+        let values = column("header_value", "header value")?;
         if names.len() != values.len() || names.contains(&None) {
             return Err(PageError::invalid("each header needs a name and a value"));
         }
@@ -135,7 +138,8 @@ impl Draft {
 
     fn parse_part(&mut self, request: &PageRequest, part: RecordPart) -> Result<Nullable> {
         let param = |suffix: &str| request.text(&format!("{part}{suffix}"));
-        let (text, schema) = (param(""), param("_schema"));
+        let text = param("");
+        let schema = param("_schema");
         if param("_encoding") != "schema" {
             return bytes_of(&part.to_string(), param("_encoding"), text);
         }

@@ -22,7 +22,8 @@ pub async fn fetch(request: &PageRequest) -> Result<OwnedRecord> {
 }
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
-    let (formats, record) = (Formats::parse(request)?, fetch(request).await?);
+    let formats = Formats::parse(request)?;
+    let record = fetch(request).await?;
     blocking(request, move |request| {
         let headers = record.headers();
         let stored = record.view(&headers);
@@ -57,7 +58,8 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
 /// Downloads the stored bytes of the key or the value.
 pub async fn download(request: &PageRequest) -> Result<Response> {
     let record = fetch(request).await?;
-    let (view, part) = (record.view(&[]), request.text("part"));
+    let view = record.view(&[]);
+    let part = request.text("part");
     let bytes = [("key", view.key), ("value", view.value)].into_iter().find_map(|(name, bytes)| bytes.filter(|_| name == part));
     let bytes = bytes.ok_or_else(|| PageError::not_found(format!("the record has no {part}")))?;
     Ok(render::download(&format!("{}-{}-{}.{part}", view.topic, view.partition, view.offset), bytes.to_vec().into()))

@@ -48,7 +48,8 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
 
 /// Streams JSON lines with rendered rows and progress. `assets/records.js` documents the fields.
 pub async fn scan(request: &PageRequest) -> Result<Response> {
-    let (query, owned) = (RecordQuery::parse(request)?, request.clone());
+    let query = RecordQuery::parse(request)?;
+    let owned = request.clone();
     let limit = if request.has("tail") { TAIL_TIME_MAX } else { SEARCH_TIME_MAX };
     let stream = move |output: &Output| stream_rows(&owned, &query, output).or_else(|error| send(output, &error.json()));
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], scan::spawn(&request.console, limit, stream).await?).into_response())
@@ -68,7 +69,8 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
         let (ranges, unavailable) = output.wait(Box::pin(query.ranges(&scanner.client)))??;
         let unavailable = unavailable.map(|error| format!("The records of unavailable partitions are missing: {error}"));
         let unread = ranges.iter().map(|(tp, range)| {
-            let (index, end) = (tp.partition.get(), range.end.get());
+            let index = tp.partition.get();
+            let end = range.end.get();
             let start = range.start.get().max(shown_ends.insert(index, end).unwrap_or(0));
             match (query.order, cursor.get(&index)) {
                 (_, None) => (index, start..end),
@@ -77,7 +79,9 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
             }
         });
         let mut merge = Merge::<Row>::new(unread.collect_map(), PAGE_LEN, query.order);
-        let (started, total, mut wanted) = (Instant::now(), merge.unread_count(), PAGE_LEN);
+        let started = Instant::now();
+        let total = merge.unread_count();
+        let mut wanted = PAGE_LEN;
         loop {
             let rows: Vec<Value> = std::iter::from_fn(|| merge.pop()).take(wanted).map(|row| row.json(query.formats)).collect();
             wanted -= rows.len();
@@ -107,7 +111,8 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
 }
 
 fn read_windows(scanner: &mut Scanner<'_>, merge: &mut Merge<Row>, ranges: &Ranges) -> Result<()> {
-    let (started, windows) = (Instant::now(), merge.windows());
+    let started = Instant::now();
+    let windows = merge.windows();
     let offsets = |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
     let ranges = ranges.keys().filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?))).collect_map();
     let timestamps = scanner.read(ranges, &mut |view, _, results| {
@@ -149,7 +154,8 @@ impl Row {
 
 /// Downloads all matches in offset order. A failure aborts the download, so that a partial file cannot pass for a complete one.
 pub async fn export(request: &PageRequest) -> Result<Response> {
-    let (query, console) = (RecordQuery::parse(request)?, request.console.clone());
+    let query = RecordQuery::parse(request)?;
+    let console = request.console.clone();
     let mut csv = match request.text("format") {
         "jsonl" => None,
         "csv" => Some(CsvWriter::new(true)),

@@ -67,7 +67,9 @@ fn describe(plan: &Redrive) -> Value {
 
 /// Sends the records that the preview counted.
 pub async fn send(request: &PageRequest) -> Result<Response> {
-    let (topic, previewed, owned) = (request.topic()?, request.required_number::<u64>("records")?, request.clone());
+    let topic = request.topic()?;
+    let previewed = request.required_number::<u64>("records")?;
+    let owned = request.clone();
     let stream = move |output: &Output| {
         let warnings = Warnings::default();
         let sent = with_plan(&owned, output, &warnings, &|plan, endpoint| {

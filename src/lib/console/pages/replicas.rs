@@ -15,7 +15,8 @@ use crate::console::{render, table, topology};
 use crate::types::BrokerId;
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
-    let (console, name) = (&request.console, request.topic()?);
+    let console = &request.console;
+    let name = request.topic()?;
     let metadata = topology::fetch(console, Topics::Named(std::slice::from_ref(&name))).await?;
     let Some(topic) = metadata.topics.get(&name) else {
         // This tells a missing topic from a denied one.
@@ -31,7 +32,8 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
 
     let mut rows = Vec::new();
     for partition in partitions {
-        let (tp, mut samples) = (topic.tp(partition), console.history.samples());
+        let tp = topic.tp(partition);
+        let mut samples = console.history.samples();
         let (start, high_watermark) = watermarks.of(&tp).map(|(start, end)| (start.get(), end.get())).unzip();
         let mut row = picture(partition, high_watermark, &current, samples.log_ends.entry((name.clone(), topic.id)).or_default());
         row["start"] = json!(start);
@@ -49,7 +51,8 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
 }
 
 async fn log_ends(client: &Client, topic: &TopicInfo, partitions: &[PartitionInfo], brokers: Vec<BrokerId>) -> ReplicaOffsets {
-    let (admin, mut requests) = (&topology::best_effort(client), Vec::new());
+    let admin = &topology::best_effort(client);
+    let mut requests = Vec::new();
     for broker in brokers {
         let tps: Vec<_> = partitions.iter().filter(|partition| partition.replicas.contains(&broker)).map(|held| topic.tp(held)).collect();
         if !tps.is_empty() {

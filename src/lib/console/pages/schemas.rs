@@ -33,7 +33,8 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
     blocking(request, |request| {
-        let (registry, subject) = (registry_of(request)?, request.text("name"));
+        let registry = registry_of(request)?;
+        let subject = request.text("name");
         let shown = registry.version(subject, request.number("version")?.map_or(Version::Latest, Version::Number))?;
         let base = request.number("compare")?.map(|number| registry.version(subject, Version::Number(number))).transpose()?;
         let get = |of: &SubjectVersion| request.registry_command("schema get").arg(format!("{subject}:{}", of.version));
@@ -73,7 +74,8 @@ pub async fn register_form(request: &PageRequest) -> Result<Response> {
 /// Checks a schema against the subject's compatibility level. Then registers it, unless `check` is set.
 pub async fn register(request: &PageRequest) -> Result<Response> {
     blocking(request, |request| {
-        let (registry, subject) = (registry_of(request)?, request.text("subject").trim());
+        let registry = registry_of(request)?;
+        let subject = request.text("subject").trim();
         if subject.is_empty() {
             return Err(PageError::invalid("enter a subject, such as orders-value"));
         }
@@ -137,7 +139,8 @@ fn summary(version: &SubjectVersion) -> Value {
 fn diff(old: &SubjectVersion, new: &SubjectVersion) -> Vec<Value> {
     let [old, new] = [old, new].map(|version| format!("{}\n", payload::indented(&version.text.schema).trim_end()));
     let diff = Diff::compute(Algorithm::Myers, &InternedInput::new(old.as_str(), new.as_str()));
-    let (mut old, mut new) = ((0..).zip(old.lines()).peekable(), (0..).zip(new.lines()));
+    let mut old = (0..).zip(old.lines()).peekable();
+    let mut new = (0..).zip(new.lines());
     let lines = std::iter::from_fn(|| {
         if let Some((_, text)) = old.next_if(|(index, _)| diff.is_removed(*index)) {
             return Some(json!({ "kind": "removed", "number": null, "text": text.trim_end() }));

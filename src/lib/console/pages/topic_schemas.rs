@@ -23,7 +23,8 @@ pub struct TopicSchemas {
 
 /// Prefers the subjects that are named after the topic. Other naming strategies show only in the topic's records.
 pub async fn detect(request: &PageRequest) -> Result<TopicSchemas> {
-    let (console, topic) = (&request.console, request.topic()?);
+    let console = &request.console;
+    let topic = request.topic()?;
     // A user may be allowed to write to a topic but not to read it.
     let read = tokio::time::timeout(console.config.client.api_timeout, Box::pin(read_recent(console, &topic))).await;
     let recent = read.ok().and_then(Result::ok).flatten();

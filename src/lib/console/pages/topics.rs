@@ -61,7 +61,8 @@ pub async fn create_form(request: &PageRequest) -> Result<Response> {
 
 pub async fn create(request: &PageRequest) -> Result<Response> {
     let name = request.topic()?;
-    let (partitions, replicas) = (request.number("partitions")?, request.number("replicas")?);
+    let partitions = request.number("partitions")?;
+    let replicas = request.number("replicas")?;
     let mut topic = NewTopic { name: name.to_string(), partitions, replicas, ..NewTopic::default() };
     let mut command =
         request.command("topic create").arg(&name).flag("-p", request.text("partitions")).flag("-r", request.text("replicas"));
@@ -94,7 +95,8 @@ pub async fn manage(request: &PageRequest) -> Result<Response> {
 }
 
 pub async fn grow(request: &PageRequest) -> Result<Response> {
-    let (name, count) = (request.topic()?, request.required_number("partitions")?);
+    let name = request.topic()?;
+    let count = request.required_number("partitions")?;
     if request.has("preview") {
         return render::preview(request.command("topic grow").arg(&name).arg(count));
     }
@@ -106,7 +108,8 @@ pub async fn grow(request: &PageRequest) -> Result<Response> {
 
 /// Deletes the records that the confirmation counted. Those that arrive later are kept.
 pub async fn purge(request: &PageRequest) -> Result<Response> {
-    let (name, partition) = (request.topic()?, request.number::<i32>("partition")?);
+    let name = request.topic()?;
+    let partition = request.number::<i32>("partition")?;
     if request.has("preview") {
         return render::preview(request.command("topic trim").arg(&name).flag("-o", "end").flag("-p", request.text("partition").trim()));
     }
@@ -124,7 +127,8 @@ pub async fn purge(request: &PageRequest) -> Result<Response> {
         if total == 0 {
             return render::message("There are no records to delete".to_owned());
         }
-        let (records, partitions) = (count_of(total.unsigned_abs(), "record"), count_of(tps.len() as u64, "partition"));
+        let records = count_of(total.unsigned_abs(), "record");
+        let partitions = count_of(tps.len() as u64, "partition");
         let ends = watermarks.end_offsets().map(|(tp, end)| (tp.partition.get(), end.get())).collect();
         return render::confirm(format!("Permanently delete {records} from {partitions} of {name}?"), &format_cursor(&ends));
     }

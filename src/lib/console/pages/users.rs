@@ -35,7 +35,8 @@ pub async fn form(request: &PageRequest) -> Result<Response> {
 
 pub async fn save(request: &PageRequest) -> Result<Response> {
     let is_new = !request.has("name");
-    let (user, password) = (if is_new { request.text("user").trim() } else { request.text("name") }, request.text("password"));
+    let user = if is_new { request.text("user").trim() } else { request.text("name") };
+    let password = request.text("password");
     if user.is_empty() || (is_new && user.starts_with(USER_PREFIX)) {
         return Err(PageError::invalid(format!("enter a user name, without the '{USER_PREFIX}' prefix of ACL principals")));
     }
@@ -50,7 +51,9 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
     if password.is_empty() || password != request.text("repeated") {
         return Err(PageError::invalid("enter the same password twice"));
     }
-    let (admin, shown, warnings) = (request.console.dedicated_client().await?.admin(), visible(user), Warnings::default());
+    let admin = request.console.dedicated_client().await?.admin();
+    let shown = visible(user);
+    let warnings = Warnings::default();
     // A broker with stale metadata could miss an existing user, whose password would then be replaced.
     Box::pin(admin.catch_up()).await?;
     let existing = users::fetch_credentials(&admin, user).await?;
@@ -72,7 +75,8 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
 }
 
 pub async fn delete(request: &PageRequest) -> Result<Response> {
-    let (user, shown) = (request.text("name"), visible(request.text("name")));
+    let user = request.text("name");
+    let shown = visible(request.text("name"));
     if !request.has("confirmed") {
         return render::confirm(format!("Delete user '{shown}'? Its clients cannot connect again. Its ACLs and quotas are kept."), "on");
     }

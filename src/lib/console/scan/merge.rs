@@ -108,7 +108,9 @@ impl<T> Merge<T> {
             let Some(partition) = self.partitions.get_mut(index) else { continue };
             if let Some((offset, timestamp, _)) = partition.rows.front().filter(|_| partition.overflowed) {
                 // The dropped matches are read again if the page needs them.
-                (partition.unread.end, partition.frontier, partition.overflowed) = (*offset, *timestamp, false);
+                partition.unread.end = *offset;
+                partition.frontier = *timestamp;
+                partition.overflowed = false;
                 partition.window_len = self.rows_per_partition as i64;
             } else {
                 partition.unread.end = self.order.range(window).start;
@@ -154,9 +156,11 @@ mod tests {
         let mut ranges: BTreeMap<_, _> = (0..).zip(logs).map(|(index, log)| (index, 0..log.len() as i64)).collect();
         let mut rows = Vec::new();
         while ranges.values().any(|range| !range.is_empty()) {
-            let (mut merge, page_end) = (Merge::new(ranges, page_len, order), rows.len() + page_len);
+            let mut merge = Merge::new(ranges, page_len, order);
+            let page_end = rows.len() + page_len;
             while rows.len() < page_end && !merge.is_finished() {
-                let (windows, mut timestamps) = (merge.windows(), Timestamps::new());
+                let windows = merge.windows();
+                let mut timestamps = Timestamps::new();
                 for (index, offset) in windows.iter().flat_map(|(index, window)| window.clone().map(|offset| (*index, offset))) {
                     let (timestamp, matches) = logs[index as usize][offset as usize];
                     timestamps.entry(index).or_insert((timestamp, timestamp)).1 = timestamp;
@@ -176,10 +180,13 @@ mod tests {
     #[test]
     fn pages_hold_every_match_once_and_in_order() {
         for seed in 0..400 {
-            let (mut random, is_ordered) = (fastrand::Rng::with_seed(seed), seed % 2 == 0);
-            let (mut logs, mut expected) = (vec![Vec::new(); random.usize(1..5)], Vec::new());
+            let mut random = fastrand::Rng::with_seed(seed);
+            let is_ordered = seed % 2 == 0;
+            let mut logs = vec![Vec::new(); random.usize(1..5)];
+            let mut expected = Vec::new();
             for (index, log) in (0..).zip(&mut logs) {
-                let (mut timestamp, density) = (0, random.f32());
+                let mut timestamp = 0;
+                let density = random.f32();
                 for offset in 0..random.i64(0..120) {
                     timestamp = if is_ordered { timestamp + random.i64(0..4) } else { random.i64(-1..100) };
                     let matches = random.f32() < density;

@@ -251,7 +251,8 @@ pub async fn read_recent(console: &Console, topic: &TopicName) -> Result<Option<
     let largest = tps.iter().filter_map(|tp| Some((tp.clone(), watermarks.of(tp)?))).max_by_key(|(_, (start, end))| (*end - *start).get());
     let Some((tp, (start, end))) = largest else { return Ok(None) };
     let start = offsets::resolve_within(OffsetExpr::BeforeEnd(RECENT_OFFSETS), start, end).unwrap_or(start);
-    let (mut consumer, mut found) = (Consumer::new(&client), None);
+    let mut consumer = Consumer::new(&client);
+    let mut found = None;
     let mut reader = RangeReader::start(&mut consumer, Ranges::from([(tp, start..end)])).await?;
     while !reader.is_done() {
         let Some((fetched, _)) = next_records(&mut reader, &mut consumer).await? else { continue };

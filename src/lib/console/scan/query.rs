@@ -119,7 +119,8 @@ impl RecordQuery {
     pub async fn ranges(&self, client: &Client) -> Result<(Ranges, Option<ClientError>)> {
         client.refresh_topic(&self.topic, false).await?;
         let selected = self.partition.map(|partition| BTreeSet::from([partition]));
-        let (admin, tps) = (client.admin(), offsets::list_partitions(client, self.topic.as_str(), selected.as_ref()).await?);
+        let admin = client.admin();
+        let tps = offsets::list_partitions(client, self.topic.as_str(), selected.as_ref()).await?;
         let mut watermarks = Watermarks::fetch(&admin, &tps, client.config().consumer.isolation).await?;
         if watermarks.failed.len() == tps.len() {
             watermarks = watermarks.require_all()?;

@@ -157,7 +157,8 @@ fn rebalance(
 ) -> bool {
     let mut givers: BTreeSet<(usize, usize)> = assignments.iter().map(BTreeSet::len).zip(0..).collect();
     // Each member's scan resumes after its last moved partition, so no partition is examined twice.
-    let (mut resume_from, mut has_moved) = (vec![Bound::Unbounded; assignments.len()], false);
+    let mut resume_from = vec![Bound::Unbounded; assignments.len()];
+    let mut has_moved = false;
     while let Some((count, from)) = givers.pop_last() {
         let taker = |tp: &TopicIdPartition| Some((*tp, least(assignments, &tp.0).filter(|to| assignments[*to].len() + 1 < count)?));
         let Some((tp, to)) = assignments[from].range((resume_from[from], Bound::Unbounded)).find_map(taker) else { continue };

@@ -56,7 +56,8 @@ impl Group {
                     cx.reply(ticket, Reply::Sync(Err(GroupError::RebalanceInProgress)));
                 }
             }
-            (consumers.epoch, consumers.assigned_epoch) = (self.generation, self.generation);
+            consumers.epoch = self.generation;
+            consumers.assigned_epoch = self.generation;
             let (members, owned): (Vec<Consumer>, Vec<BTreeSet<TopicIdPartition>>) = members.into_iter().unzip();
             let ids: Vec<MemberId> = members.iter().map(|member| member.id.clone()).collect();
             for mut member in members {
@@ -86,7 +87,8 @@ impl Group {
         if self.protocol_type.is_some() {
             records.extend(consumers.records_for(&self.id, &consumers.all_keys(), cx.now.wall));
         }
-        let (id, offsets) = (self.id.clone(), std::mem::take(&mut self.offsets));
+        let id = self.id.clone();
+        let offsets = std::mem::take(&mut self.offsets);
         for member in consumers.members.values_mut() {
             let within_ms = session_timeout_ms(&id, member, cx);
             member.expect_heartbeat(&id, cx, within_ms);
@@ -100,7 +102,9 @@ impl Group {
     /// Cancels all timers of the group. The caller must drop the members, which still refer to theirs.
     fn cancel_timers(&mut self, cx: &mut StepContext<'_>) {
         cx.timers.cancel_all(&self.id);
-        (self.join_timer, self.sync_timer, self.rewrite_timer) = (None, None, None);
+        self.join_timer = None;
+        self.sync_timer = None;
+        self.rewrite_timer = None;
     }
 
     /// Resets the protocol-specific state. The offsets and the generation are kept.
@@ -324,7 +328,8 @@ impl Group {
         let group = self.id.clone();
         let consumers = self.consumers.as_mut().ok_or(GroupError::UnknownMember)?;
         let id = consumers.classic_member(member_ref)?;
-        let (epoch, member) = (consumers.assigned_epoch, consumers.members.get_mut(&id).expect("it was just found"));
+        let epoch = consumers.assigned_epoch;
+        let member = consumers.members.get_mut(&id).expect("it was just found");
         let within_ms = session_timeout_ms(&group, member, cx);
         member.expect_heartbeat(&group, cx, within_ms);
         let mut missing = member.target.iter().filter(|tp| !member.current.assigned.contains_key(*tp));

@@ -255,7 +255,8 @@ impl Group {
             }
         };
         let sends_full_state = kind == HeartbeatKind::Join || heartbeat_request.is_full();
-        let (owned, user) = (heartbeat_request.holds.clone(), heartbeat_request.user.clone());
+        let owned = heartbeat_request.holds.clone();
+        let user = heartbeat_request.user.clone();
         let previous_topics = consumers.topics_if_identity_changed(&lookup, &heartbeat_request, cx.cluster);
         let assignor = heartbeat_request.assignor.as_ref().map(|_| consumers.assignor(&cx.config.assignors));
         let (id, subscription_changed) = consumers.upsert_member(&group, cx, lookup, records, |known| {
@@ -269,7 +270,8 @@ impl Group {
             || assignor.is_some_and(|before| before != consumers.assignor(&cx.config.assignors));
         let assignment_changed = consumers.advance_member(&group, cx, &id, needs_new_target, OwnedPartitions(owned.as_ref()), records);
         let config = cx.cluster.config_of(&group);
-        let (epoch, is_target_pending) = (consumers.assigned_epoch, consumers.epoch != consumers.assigned_epoch);
+        let epoch = consumers.assigned_epoch;
+        let is_target_pending = consumers.epoch != consumers.assigned_epoch;
         let member = consumers.members.get_mut(&id).expect("it was just entered");
         member.expect_heartbeat(&group, cx, config.session_timeout_ms);
         // Resend the assignment if the member owns something else, because an earlier response may have been lost.
@@ -390,7 +392,8 @@ impl ConsumerGroup {
                 replaced_own_entry = self.remove_member(group, cx, &id, records).is_some();
                 let old = self.remove_member(group, cx, &before, records).expect("the static name led to it");
                 let mut member = Consumer::new(id.clone(), old.metadata);
-                (member.current, member.target) = (old.current, old.target);
+                member.current = old.current;
+                member.target = old.target;
                 member.current.is_away = false;
                 member.current.revoking.clear();
                 if member.current.state == State::Unrevoked {
@@ -458,7 +461,8 @@ impl ConsumerGroup {
             return false;
         }
         let previous: Vec<TopicIdPartition> = member.current.assigned.keys().copied().collect();
-        let (subscriptions, cluster) = (&self.subscriptions, cx.cluster);
+        let subscriptions = &self.subscriptions;
+        let cluster = cx.cluster;
         let is_subscribed = |metadata: &ConsumerRecord, tp: &TopicIdPartition| {
             cluster.name(tp.0).is_some_and(|topic| subscriptions.includes(metadata, topic.as_str()))
         };

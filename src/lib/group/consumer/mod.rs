@@ -426,7 +426,8 @@ impl Group {
             Record::Group(..) | Record::Offset(..) => unreachable!("the caller handles these"),
             Record::Consumers(_, value) => {
                 let value = value.unwrap_or_default();
-                (consumers.epoch, consumers.topics_hash) = (value.epoch, value.topics_hash);
+                consumers.epoch = value.epoch;
+                consumers.topics_hash = value.topics_hash;
                 // An empty group's last epoch started when its last member left.
                 self.state_since = Some(written);
             }

@@ -152,7 +152,8 @@ mod tests {
     /// Otherwise a short pattern from each member could pin a megabyte in the coordinator.
     #[test]
     fn a_large_pattern_is_compiled_when_it_is_needed() {
-        let (small, large) = ("t-[0-9]+", r"\pL{9}|t-\w");
+        let small = "t-[0-9]+";
+        let large = r"\pL{9}|t-\w";
         let metadata = |pattern: &str| ConsumerRecord {
             instance: None,
             rack: None,

@@ -248,7 +248,9 @@ impl<'a> Cleaner<'a> {
         }
         let decompressed = batch.unpack(usize::MAX)?;
         let horizon = self.horizon(&header);
-        let (mut keep_flags, mut kept, mut tombstones) = (Vec::new(), 0, false);
+        let mut keep_flags = Vec::new();
+        let mut kept = 0;
+        let mut tombstones = false;
         for_each_hashed(&self.keys.hasher, &decompressed, |record| {
             let is_expired = record.is_tombstone && matches!(horizon, Horizon::Passed);
             let is_kept = !is_expired && self.keys.is_latest(&record);
@@ -568,7 +570,8 @@ mod tests {
 
     #[test]
     fn keys_have_a_limit() {
-        let (mut keys, none) = (KeyOffsets::new(10), AbortedRanges::default());
+        let mut keys = KeyOffsets::new(10);
+        let none = AbortedRanges::default();
         let one = plain(0, "a=1");
         let mut huge = one.clone();
         huge[57..61].copy_from_slice(&i32::MAX.to_be_bytes());

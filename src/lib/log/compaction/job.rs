@@ -193,8 +193,11 @@ impl CompactJob {
         // Not `create_dir_all`, which would recreate the partition directory of a deleted topic.
         std::fs::create_dir(work)?;
         let mut segment = Segment::empty(first.0.base, first.0.created_at);
-        let (mut is_changed, mut out) = (false, Vec::new());
-        let (mut taken, mut files, mut next) = (Vec::new(), Vec::new(), Some(first));
+        let mut is_changed = false;
+        let mut out = Vec::new();
+        let mut taken = Vec::new();
+        let mut files = Vec::new();
+        let mut next = Some(first);
         while let Some((source, file)) = next {
             for_each_batch(&source, &file, |batch| {
                 let before = out.len();
@@ -246,7 +249,8 @@ impl CompactJob {
 
     /// Fills the new segment's transaction index with the aborts that end in it and still have records.
     fn copy_aborted(&self, segment: &mut Segment, taken: &[SourceSegment], bare_markers: &BTreeSet<i64>, work: &Path) {
-        let (base, end) = (segment.base, taken.last().map_or(segment.base, |last| last.end));
+        let base = segment.base;
+        let end = taken.last().map_or(segment.base, |last| last.end);
         let is_here = |txn: &&AbortedTxn| txn.last >= base.get() && txn.last < end.get() && !bare_markers.contains(&txn.last);
         for txn in self.aborted.iter().filter(is_here) {
             segment.aborted.push(txn.to_bytes(), || FileKind::TxnIndex.path(work, base));
@@ -278,7 +282,8 @@ impl Compacted {
     /// Returns the steps of the swap, in the order that the module documentation describes.
     pub(in crate::log) fn steps(&self, dir: &Path) -> Vec<FileOp> {
         let Some(new) = self.segments.first() else { return Vec::new() };
-        let (work, base) = (dir.join(COMPACTING), new.base);
+        let work = dir.join(COMPACTING);
+        let base = new.base;
         let rename = |kind: FileKind| FileOp::Rename { from: kind.path(&work, base), to: kind.path(dir, base) };
         let remove = |kind: FileKind, base: Offset| FileOp::Remove(kind.path(dir, base));
         let aborted = if new.aborted.count() == 0 { remove(FileKind::TxnIndex, base) } else { rename(FileKind::TxnIndex) };
@@ -316,13 +321,16 @@ fn open_source(dir: &Path, source: &SourceSegment, missed: &mut Option<Offset>) 
 /// displace valid records.
 fn for_each_batch(source: &SourceSegment, file: &LogFile, mut each: impl FnMut(&BatchView<'_>) -> io::Result<()>) -> io::Result<()> {
     let mut reader = BatchReader::new(file, source.bytes_len);
-    let (mut position, mut end, mut digest) = (0, source.base.get(), 0u64);
+    let mut position = 0;
+    let mut end = source.base.get();
+    let mut digest = 0u64;
     while position < source.bytes_len {
         let batch = reader.batch_at(position)?.and_then(|batch| batch.check_crc().map(|()| batch));
         let damaged = |error| ReadError::Damaged { segment: source.base, position, source: error };
         let batch = batch.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, damaged(error)))?;
         // The CRC does not cover the base offset, which decides which record of a key is the latest.
-        let (first, last) = (batch.header().base_offset, batch.header().last_offset());
+        let first = batch.header().base_offset;
+        let last = batch.header().last_offset();
         if first < end || last < first || last >= source.end.get() {
             let why = format!("segment {} is damaged at byte {position}: unexpected offset {first}", source.base);
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
@@ -420,7 +428,10 @@ impl Log {
         let clean_to = if self.cleaned_to < self.start { self.start } else { self.cleaned_to };
         let first = self.segment_of(self.start);
         let failed = |source| LogError::Io { path: self.dir.to_path_buf(), source };
-        let (mut sources, mut end, mut dirty, mut is_overdue) = (Vec::new(), clean_to, 0u64, false);
+        let mut sources = Vec::new();
+        let mut end = clean_to;
+        let mut dirty = 0u64;
+        let mut is_overdue = false;
         for (segment, next) in self.segments.iter().zip(self.segments.iter().skip(1)).skip(first) {
             let age = now.0.saturating_sub(segment.newest_time(self.file_lag_ms, &self.dir).map_err(failed)?);
             // A producer's clock may be ahead of the broker's.
@@ -436,8 +447,10 @@ impl Log {
                 }
             }
             end = next.base;
-            let (base, bytes_len, aborted_count, created_at) =
-                (segment.base, segment.bytes_len, segment.aborted.count(), segment.created_at);
+            let base = segment.base;
+            let bytes_len = segment.bytes_len;
+            let aborted_count = segment.aborted.count();
+            let created_at = segment.created_at;
             let reaches_end = self.integrity.dense_from.is_some_and(|from| base >= from);
             sources.push(SourceSegment { base, end, bytes_len, aborted_count, digest: segment.health.digest, reaches_end, created_at });
         }
@@ -530,7 +543,8 @@ impl Log {
         let steps = output.steps(&self.dir);
         self.prepare_swap(output)?;
         let Some(mut new) = output.segments.pop() else { return Ok(()) };
-        let (at, mut taken) = (self.segment_of(new.base), 0);
+        let at = self.segment_of(new.base);
+        let mut taken = 0;
         let done = steps.into_iter().try_for_each(|step| step.apply().map(|()| taken += 1));
         // Without aborted transactions, the first step changes nothing.
         let has_aborted = new.aborted.count() > 0 || output.sources.first().is_some_and(|old| old.aborted_count > 0);

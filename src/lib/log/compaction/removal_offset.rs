@@ -89,7 +89,8 @@ impl Log {
     }
 
     fn store_removal_bounds(&mut self, write: fn(&Path, &[u8]) -> io::Result<()>) -> Result<(), LogError> {
-        let (bounds, path) = (self.removal.bounds, self.dir.join(COMPACTION));
+        let bounds = self.removal.bounds;
+        let path = self.dir.join(COMPACTION);
         if self.removal.stored != Some(bounds) {
             let body = format!("{} {}\n", bounds.removal_offset, bounds.copied_clean_to);
             write(&path, envelope::seal(COMPACTION, VERSION, &body).as_bytes()).map_err(io_at(path))?;
@@ -132,7 +133,8 @@ fn link_files(dir: &Path, to: &Path) -> io::Result<()> {
     std::fs::create_dir(to)?;
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;
-        let (name, from) = (entry.file_name(), entry.path());
+        let name = entry.file_name();
+        let from = entry.path();
         if from.is_file() && name != MANIFEST && name != SPARE && std::fs::hard_link(&from, to.join(&name)).is_err() {
             std::fs::copy(&from, to.join(&name))?;
         }

@@ -34,7 +34,8 @@ fn parse(text: &str) -> Option<Offsets> {
         return None;
     }
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let (version, count) = (lines.next()?, lines.next()?.parse::<usize>().ok()?);
+    let version = lines.next()?;
+    let count = lines.next()?.parse::<usize>().ok()?;
     (version == "0" && lines.clone().count() == count).then(|| lines.filter_map(parse_entry).collect_map())
 }
 

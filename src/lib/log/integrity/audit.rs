@@ -45,7 +45,8 @@ pub(crate) fn audit(data: &Path, dir: &Path) -> io::Result<Vec<DamageReport>> {
             found.push(invalid(path, "checksum mismatch"));
         }
     }
-    let (manifest, mut epochs) = (stored.valid(), read_epochs(dir).map_err(io::Error::other)?.unwrap_or_default());
+    let manifest = stored.valid();
+    let mut epochs = read_epochs(dir).map_err(io::Error::other)?.unwrap_or_default();
     let mut bases = BTreeSet::from_iter(list(FileKind::Log)?);
     bases.extend(manifest.iter().flat_map(|manifest| manifest.segments.keys()));
     let gapless_from = list(FileKind::Gapless)?.into_iter().max();

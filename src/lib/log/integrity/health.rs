@@ -287,7 +287,8 @@ impl Log {
 
     /// Verifies the `i`th segment from the batch before offset `from` up to position `to`.
     fn verify_segment(&self, i: usize, from: Offset, to: u64, source: ReadFrom) -> Result<(), ReadError> {
-        let (segment, health) = (&self.segments[i], &self.segments[i].health);
+        let segment = &self.segments[i];
+        let health = &self.segments[i].health;
         let run = health.damage.as_ref().and_then(|damage| damage.run_at(from));
         let (begin, to) = match run {
             Some(run) => (run.bytes.start, to.min(run.bytes.end)),
@@ -312,7 +313,9 @@ impl Log {
             health.suspect();
             segment.read_error(&flaw)
         };
-        let (checker, mut reader, mut follows_gap) = (self.checker(i), BatchReader::new(&slice.file, to), false);
+        let checker = self.checker(i);
+        let mut reader = BatchReader::new(&slice.file, to);
+        let mut follows_gap = false;
         while position < to {
             let batch = reader.batch_at(position).inspect_err(|error| health.suspect_after(error))?;
             let batch = batch.map_err(|source| failed(Flaw::Batch { position, source }))?;
@@ -321,7 +324,8 @@ impl Log {
             if checker.corrected_epoch(batch.header()).is_some() && (run.is_none() || self.integrity.stage != RepairStage::NoCopy) {
                 return Err(if run.is_some() { segment.read_error(&Flaw::Epoch { position }) } else { failed(Flaw::Epoch { position }) });
             }
-            (follows_gap, end) = (end != Some(offsets.start), Some(offsets.end));
+            follows_gap = end != Some(offsets.start);
+            end = Some(offsets.end);
             position += batch.bytes().len() as u64;
         }
         let Some(end) = end.filter(|_| run.is_none()) else { return Ok(()) };

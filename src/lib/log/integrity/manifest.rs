@@ -105,7 +105,8 @@ impl Manifest {
         let mut lines = body.lines().map(|line| line.split(' ').collect::<Vec<_>>());
         let ["partition", partition, topic_id] = lines.next()?[..] else { return None };
         let ["offsets", start, end, dense_from, epochs_from] = lines.next()?[..] else { return None };
-        let (mut epochs, mut segments) = (Epochs::default(), BTreeMap::new());
+        let mut epochs = Epochs::default();
+        let mut segments = BTreeMap::new();
         for line in lines {
             match line[..] {
                 ["epoch", epoch, start] => _ = epochs.assign(LeaderEpoch::new(epoch.parse().ok()?)?, offset(start)?),
@@ -144,8 +145,10 @@ impl Manifest {
             let _ = writeln!(text, "epoch {epoch} {start}");
         }
         for (base, SegmentEntry { end, bytes_len, state, digest, aborted_count, aborted_checksum, max_timestamp }) in &self.segments {
-            let (state, digest) = (state.name(), or_dash(*digest));
-            let (timestamp, at) = (or_dash(max_timestamp.map(|it| it.timestamp)), or_dash(max_timestamp.map(|it| it.offset)));
+            let state = state.name();
+            let digest = or_dash(*digest);
+            let timestamp = or_dash(max_timestamp.map(|it| it.timestamp));
+            let at = or_dash(max_timestamp.map(|it| it.offset));
             let _ = writeln!(text, "segment {base} {end} {bytes_len} {state} {digest} {aborted_count} {aborted_checksum} {timestamp} {at}");
         }
         envelope::seal(MANIFEST, VERSION, &text)
@@ -172,7 +175,8 @@ impl Manifest {
     pub(in crate::log) fn truncate(&mut self, to: Offset) {
         self.segments.retain(|base, entry| entry.end <= to || (*base < to && entry.state == SegmentState::Damaged));
         for entry in self.segments.values_mut().filter(|entry| entry.end > to) {
-            (entry.end, entry.digest) = (to, None);
+            entry.end = to;
+            entry.digest = None;
         }
         (self.start, self.end) = (self.start.min(to), self.end.min(to));
         self.epochs.truncate(to);
@@ -180,7 +184,8 @@ impl Manifest {
 
     /// Writes the file if its contents differ. On a full disk it is overwritten in place.
     fn write(&self, path: &Path) -> io::Result<()> {
-        let (text, stored) = (self.to_text(), std::fs::read(path));
+        let text = self.to_text();
+        let stored = std::fs::read(path);
         let is_absent = stored.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
         let stored = stored.unwrap_or_default();
         if stored == text.as_bytes() || (is_absent && self.end == Offset::ZERO) {
@@ -261,7 +266,8 @@ impl Log {
     /// A manifest that cannot be written is removed, because freeing space must work on a full disk. It is never removed
     /// while it records damage.
     pub(in crate::log) fn withdraw(&mut self, change: impl FnOnce(&mut Manifest)) -> Result<(), LogError> {
-        let (mut manifest, path) = (self.manifest(), self.dir.join(MANIFEST));
+        let mut manifest = self.manifest();
+        let path = self.dir.join(MANIFEST);
         change(&mut manifest);
         if self.is_poisoned() {
             manifest.segments.retain(|_, entry| entry.state == SegmentState::Damaged);

@@ -98,10 +98,12 @@ impl<'a, 'b> Refetcher<'a, 'b> {
 
     /// Writes the replacement of `old` to `path`.
     pub(in crate::log) fn write(&mut self, old: &OldSegment, path: &Path) -> Result<Refetched, RepairError> {
-        let (job, mut out) = (self.job, BufWriter::new(File::create(path)?));
+        let job = self.job;
+        let mut out = BufWriter::new(File::create(path)?);
         let needs_peers = job.is_whole_log || !self.holes(old).is_empty();
         let intact = Run { offsets: old.offsets.clone(), bytes: 0..old.bytes_len };
-        let (mut next, mut offsets_count) = (self.wanted(old).start, 0);
+        let mut next = self.wanted(old).start;
+        let mut offsets_count = 0;
         while next < old.offsets.end {
             let own = old.damage.as_ref().map_or(Some(&intact), |damage| damage.run_at(next));
             let supply = if needs_peers { self.fetch(old, next)? } else { None };
@@ -121,7 +123,8 @@ impl<'a, 'b> Refetcher<'a, 'b> {
             if !run.bytes.is_empty() {
                 let file = LogFile::open_to_read(&FileKind::Log.path(&job.dir, old.offsets.start))?;
                 job.for_batches_in(&file, run.bytes.clone(), old, |batch| {
-                    let (header, bytes) = (batch.header(), batch.bytes());
+                    let header = batch.header();
+                    let bytes = batch.bytes();
                     if header.last_offset() < next.get() {
                         return Ok(());
                     }
@@ -139,7 +142,9 @@ impl<'a, 'b> Refetcher<'a, 'b> {
     /// Asks the peers for the batches of `old` from `from` on. Without compaction, a gap there is accepted only if every
     /// peer has responded and none has the offset.
     fn fetch(&mut self, old: &OldSegment, from: Offset) -> io::Result<Option<Supply>> {
-        let (first, count, mut after_gap) = (self.current.filter(|i| self.peers[*i].is_in_sync).unwrap_or(0), self.peers.len(), Vec::new());
+        let first = self.current.filter(|i| self.peers[*i].is_in_sync).unwrap_or(0);
+        let count = self.peers.len();
+        let mut after_gap = Vec::new();
         let mut order: Vec<usize> = (0..count).map(|i| (first + i) % count).collect();
         order.order_by_key(|i| !self.peers[*i].is_in_sync);
         for i in order {
@@ -171,7 +176,8 @@ impl<'a, 'b> Refetcher<'a, 'b> {
 
     /// The leading batches of a response that belong into the replacement of `old`.
     fn accept(&self, old: &OldSegment, from: Offset, bytes: &Bytes) -> Option<Supply> {
-        let (log, end) = (&self.job.checker, old.offsets.end);
+        let log = &self.job.checker;
+        let end = old.offsets.end;
         // The log start offset may lie inside a batch.
         let lowest = if from == log.offsets.start { old.offsets.start } else { from };
         let (mut taken, mut bytes_len): (Option<Range<Offset>>, usize) = (None, 0);

@@ -100,7 +100,8 @@ impl RepairJob {
 
     /// Builds the replacements. Blocks.
     pub(crate) fn run(&self, peers: &mut [RepairSource<'_>]) -> Result<Replacements, RepairError> {
-        let (targets, work) = (&self.segments[self.first..], self.dir.join(REPAIRING));
+        let targets = &self.segments[self.first..];
+        let work = self.dir.join(REPAIRING);
         let mut refetcher = Refetcher::new(self, peers);
         targets.iter().try_for_each(|old| refetcher.probe(old))?;
         remove_tree(&work)?;
@@ -113,7 +114,8 @@ impl RepairJob {
         let mut output = Replacements { dir: Arc::clone(&self.dir), segments: Vec::new(), gaps_end: None, generation: self.generation };
         let mut producers = Producers::default();
         for old in targets {
-            let (base, has_records) = (old.offsets.start, self.is_whole_log || old.has_bad_records);
+            let base = old.offsets.start;
+            let has_records = self.is_whole_log || old.has_bad_records;
             let path = FileKind::Log.path(if has_records { &work } else { &self.dir }, base);
             if has_records && (refetcher.write(old, &path)?.has_gaps || self.is_whole_log) {
                 output.gaps_end = Some(old.offsets.end);
@@ -122,7 +124,8 @@ impl RepairJob {
             if listed.is_none() && !self.is_whole_log {
                 producers = self.producers_at(base, output.gaps_end.is_none() && !self.is_compacted)?;
             }
-            let (mut segment, mut aborted) = (Segment::empty(base, old.created_at), Vec::new());
+            let mut segment = Segment::empty(base, old.created_at);
+            let mut aborted = Vec::new();
             self.for_batches(&path, old, |batch| {
                 let header = batch.header();
                 segment.record_append(header, &work, self.index_interval_bytes);
@@ -196,7 +199,9 @@ impl RepairJob {
     ) -> io::Result<()> {
         let checker = BatchChecker { offsets: old.offsets.clone(), dense_from: None, ..self.checker.clone() };
         let invalid = |flaw: Flaw| io::Error::new(io::ErrorKind::InvalidData, format!("segment {}: {flaw}", old.offsets.start));
-        let (mut reader, mut position, mut end) = (BatchReader::new(file, bytes.end), bytes.start, None);
+        let mut reader = BatchReader::new(file, bytes.end);
+        let mut position = bytes.start;
+        let mut end = None;
         while position < bytes.end {
             let batch = reader.batch_at(position)?.map_err(|source| invalid(Flaw::Batch { position, source }))?;
             end = Some(checker.check(&batch, position, end).map_err(invalid)?.end);
@@ -210,7 +215,8 @@ impl RepairJob {
 impl Replacements {
     /// The renames and removals of the swap, in order.
     pub(in crate::log) fn steps(&self) -> Vec<FileOp> {
-        let (work, mut steps) = (self.dir.join(REPAIRING), Vec::new());
+        let work = self.dir.join(REPAIRING);
+        let mut steps = Vec::new();
         for Replacement { segment, has_records, .. } in &self.segments {
             let rename = |kind: FileKind| FileOp::Rename { from: kind.path(&work, segment.base), to: kind.path(&self.dir, segment.base) };
             let remove = |kind: FileKind| FileOp::Remove(kind.path(&self.dir, segment.base));

@@ -95,7 +95,10 @@ impl ScrubJob {
         // Opened by name, because the log's own descriptor still reads a file that was deleted or replaced.
         let file = match LogFile::open_to_read(&FileKind::Log.path(&self.dir, self.base())) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                (self.flaw, self.position, self.runs, self.digest) = (Some(Flaw::Missing), expected, Vec::new(), 0);
+                self.flaw = Some(Flaw::Missing);
+                self.position = expected;
+                self.runs = Vec::new();
+                self.digest = 0;
                 return Ok(());
             }
             file => file?,
@@ -104,7 +107,8 @@ impl ScrubJob {
         if found < expected || (found > expected && self.expected.is_closed) {
             self.flaw.get_or_insert(Flaw::Length { found, expected });
         }
-        let (from, end) = (self.position, found.min(expected));
+        let from = self.position;
+        let end = found.min(expected);
         let was_cold = file.is_uncached_at(limit.min(end).saturating_sub(1));
         let mut reader = BatchReader::new(&file, end);
         while self.position < limit.min(end) {
@@ -228,7 +232,8 @@ impl Log {
     }
 
     pub(in crate::log) fn scrub_job_at(&self, i: usize) -> ScrubJob {
-        let (segment, is_closed) = (&self.segments[i], i + 1 < self.segments.len());
+        let segment = &self.segments[i];
+        let is_closed = i + 1 < self.segments.len();
         let indexes = ExpectedIndexes {
             counts: segment.health.damage.is_none().then(|| (segment.offsets.written_count(), segment.times.written_count())),
             aborted: Some((segment.aborted.written_count(), segment.aborted.checksum())),
@@ -236,7 +241,8 @@ impl Log {
             max_timestamp: segment.cached_max_timestamp().map(|max_timestamp| max_timestamp.timestamp),
             is_closed,
         };
-        let (bytes_len, digest) = (segment.bytes_len, segment.health.digest);
+        let bytes_len = segment.bytes_len;
+        let digest = segment.health.digest;
         let expected =
             ExpectedSegment { batches: self.checker(i), bytes_len, is_closed, is_compacted: self.is_compacted(), digest, indexes };
         ScrubJob {
@@ -248,8 +254,10 @@ impl Log {
 
     /// Records the result of a finished scrub.
     pub(crate) fn scrubbed(&mut self, mut job: ScrubJob, now: WallMs) -> Result<(), LogError> {
-        let (i, dir) = (self.segment_of(job.base()), Arc::clone(&self.dir));
-        let (is_current, is_active) = (job.generation == self.generation() && !self.is_poisoned(), i + 1 == self.segments.len());
+        let i = self.segment_of(job.base());
+        let dir = Arc::clone(&self.dir);
+        let is_current = job.generation == self.generation() && !self.is_poisoned();
+        let is_active = i + 1 == self.segments.len();
         let segment = &mut self.segments[i];
         // A read that failed during the scrub may concern bytes that the job had already checked.
         if !is_current || segment.base != job.base() || segment.health.is_suspect() != job.was_suspect {
@@ -260,7 +268,8 @@ impl Log {
             self.snapshot_at.take_if(|at| *at == segment.base);
             self.integrity.restored.push(snapshot);
         }
-        let (has_grown, had_bad_records) = (segment.bytes_len != job.expected.bytes_len, segment.health.has_bad_records());
+        let has_grown = segment.bytes_len != job.expected.bytes_len;
+        let had_bad_records = segment.health.has_bad_records();
         let verdict = job.verdict(segment.health.damage.is_some()).map_err(io_at(FileKind::Log.path(&dir, segment.base)))?;
         let Some(damage) = verdict.filter(|_| segment.base < self.end) else {
             // Saving also restores a manifest that was damaged while the log was open.

@@ -95,14 +95,16 @@ impl IndexChecker {
             self.has_bad_times |= entry.timestamp != self.max_timestamp;
             self.times_seen += 1;
         }
-        let (producer, offset) = (header.producer_id, header.base_offset);
+        let producer = header.producer_id;
+        let offset = header.base_offset;
         let Some(marker) = marker_of(header, batch.bytes()) else {
             if header.attributes.is_transactional() && !header.attributes.is_control() && header.records_count > 0 {
                 self.open.insert(producer, offset);
             }
             return;
         };
-        let (records, previous) = (self.open.remove(&producer), self.markers.insert(producer, offset));
+        let records = self.open.remove(&producer);
+        let previous = self.markers.insert(producer, offset);
         let is_abort = marker.control == ControlType::Abort;
         self.has_bad_aborted |= match self.aborted.get(&offset) {
             Some(txn) => {

@@ -136,8 +136,10 @@ impl Log {
     }
 
     fn flush_job_for(&self, scope: FlushScope) -> Result<FlushJob, LogError> {
-        let (first, count) = (self.segment_of(self.sealed_end), self.segments.len() - usize::from(scope == FlushScope::Closed));
-        let (mut logs, mut taken) = (Vec::new(), 0);
+        let first = self.segment_of(self.sealed_end);
+        let count = self.segments.len() - usize::from(scope == FlushScope::Closed);
+        let mut logs = Vec::new();
+        let mut taken = 0;
         for (_, segment) in self.segments.iter().take(count).skip(first).enumerate().take_while(|(i, _)| may_open_another(*i)) {
             taken += 1;
             let file = match segment.file(&self.dir) {
@@ -190,7 +192,8 @@ impl Log {
                 self.sealed_end = self.sealed_end.max(to.flush_state.active_base.min(upto));
                 self.release_files_if_scarce(from);
                 if to.scope == FlushScope::All {
-                    (self.last_flush, self.synced_state) = (now, Some(to.flush_state));
+                    self.last_flush = now;
+                    self.synced_state = Some(to.flush_state);
                 }
                 Ok(())
             }
@@ -287,7 +290,8 @@ mod tests {
     fn late_transaction_index_entry_is_synced() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut log = open(dir.path(), &config(&[]), CLEAN);
-        let (own, index) = (Arc::clone(&log.dir), FileKind::TxnIndex.path(&log.dir, offset(0)));
+        let own = Arc::clone(&log.dir);
+        let index = FileKind::TxnIndex.path(&log.dir, offset(0));
         // A directory in the index's place simulates a full disk.
         std::fs::create_dir(&index).expect("creates");
         aborted(&mut log);
@@ -300,7 +304,8 @@ mod tests {
     fn auxiliary_files_are_synced_only_after_a_change() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut log = open(dir.path(), &config(&[]), CLEAN);
-        let (plain, own) = (batch(&[b"a"], NOW.0), log.dir.to_path_buf());
+        let plain = batch(&[b"a"], NOW.0);
+        let own = log.dir.to_path_buf();
         assert!(synced(&mut log, &plain, 0).1.ends_with(&[own.join(PARTITION_METADATA), own.clone(), dir.path().to_owned()]));
         assert_eq!(synced(&mut log, &plain, 0), (1, Vec::new()));
         assert!(synced(&mut log, &plain, 1).1.contains(&own.join(LEADER_EPOCHS)));
@@ -320,7 +325,8 @@ mod tests {
 
     #[test]
     fn clean_shutdown_leaves_nothing_to_flush() {
-        let (dir, config) = (tempfile::tempdir().expect("a directory"), config(&[("flush.messages", "1")]));
+        let dir = tempfile::tempdir().expect("a directory");
+        let config = config(&[("flush.messages", "1")]);
         let mut log = open(dir.path(), &config, CLEAN);
         log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
         log.close(NOW).expect("closes");
@@ -330,7 +336,8 @@ mod tests {
     /// A time index without its last entries would hide records from timestamp lookups, and make retention delete them early.
     #[test]
     fn time_index_is_rebuilt_after_power_loss_right_after_a_roll() {
-        let (dir, config) = (tempfile::tempdir().expect("a directory"), config(&[("index.interval.bytes", "0")]));
+        let dir = tempfile::tempdir().expect("a directory");
+        let config = config(&[("index.interval.bytes", "0")]);
         let mut log = open(dir.path(), &config, CLEAN);
         for i in 0..600 {
             log.append_as_leader(&batch(&[b"a"], NOW.0 + i), epoch(0), NOW).expect("appends");

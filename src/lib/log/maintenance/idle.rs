@@ -23,7 +23,8 @@ impl Log {
     /// Returns the milliseconds until a log without pending work needs [`Log::housekeeping`]: for `flush.ms`, `max.compaction.lag.ms`
     /// or producer expiry. Retention has its own schedule.
     pub(crate) fn housekeeping_due_in_ms(&self, now: WallMs) -> Option<u64> {
-        let (topic, active) = (&self.config.topic, self.active());
+        let topic = &self.config.topic;
+        let active = self.active();
         let remaining_ms = |since: WallMs, ms: i64| ms.saturating_sub(now.0.saturating_sub(since.0)).max(0).unsigned_abs();
         let flush_ms = topic.flush_ms.filter(|_| self.recovery_point < self.end);
         let flush = if self.flush_due(now) { Some(0) } else { flush_ms.map(|ms| remaining_ms(self.last_flush, ms)) };

@@ -81,7 +81,8 @@ impl Log {
     fn remove_segments(&mut self, count: usize) -> Result<Removal, LogError> {
         let kept_from = self.segment_end(count - 1);
         self.withdraw(|manifest| manifest.segments.retain(|base, _| *base >= kept_from))?;
-        let (mut paths, mut removed_count) = (Vec::new(), 0);
+        let mut paths = Vec::new();
+        let mut removed_count = 0;
         for segment in self.segments.iter().take(count) {
             match rename_deleted(FileKind::Log.path(&self.dir, segment.base)) {
                 Err(error) if removed_count == 0 => return Err(error),

@@ -128,7 +128,8 @@ impl Log {
 
     /// Ends a damaged last segment at `to`. Its file is unchanged, and the repair drops the records after `to`.
     fn truncate_damaged(&mut self, to: Offset, now: WallMs) -> io::Result<Option<Offset>> {
-        let (dir, base) = (Arc::clone(&self.dir), self.active_base());
+        let dir = Arc::clone(&self.dir);
+        let base = self.active_base();
         let found = self.active().find(to, &dir, ReadFrom::Disk).ok().flatten();
         let to = found.map_or(to, |batch| batch.base.min(to));
         if to == base {
@@ -158,8 +159,14 @@ impl Log {
         self.remove_from(0).inspect_err(|_| _ = self.epochs.truncate(self.end))?;
         self.epochs = Epochs::default();
         self.segments.push(Segment::empty(to, now));
-        (self.start, self.end, self.recovery_point, self.sealed_end, self.cleaned_to) = (to, to, to, to, to);
-        (self.integrity.dense_from, self.integrity.epochs_from, self.integrity.has_partial_producers) = (Some(to), to, false);
+        self.start = to;
+        self.end = to;
+        self.recovery_point = to;
+        self.sealed_end = to;
+        self.cleaned_to = to;
+        self.integrity.dense_from = Some(to);
+        self.integrity.epochs_from = to;
+        self.integrity.has_partial_producers = false;
         if to > Offset::ZERO {
             // Only the name of this empty file tells recovery where the log starts.
             self.active().file(&dir).map_err(io_at(&*dir))?;

@@ -204,7 +204,8 @@ impl Producers {
         if batch.producer_id < 0 {
             return None;
         }
-        let (first, last) = (Offset::new(batch.base_offset)?, Offset::new(batch.last_offset())?);
+        let first = Offset::new(batch.base_offset)?;
+        let last = Offset::new(batch.last_offset())?;
         let producer = match self.entries.get_mut(&batch.producer_id) {
             Some(producer) => producer,
             None => {
@@ -269,7 +270,8 @@ impl Producers {
     /// Idle time starts at the first call after a producer's last append. Kafka uses record timestamps instead, which expires an active
     /// producer that copies old records, so that its retries are stored twice.
     pub(in crate::log) fn expire(&mut self, now: WallMs, configured_ms: i64) {
-        let (expiry_ms, count_before) = (Usage::current().expiry_ms(configured_ms), self.entries.len());
+        let expiry_ms = Usage::current().expiry_ms(configured_ms);
+        let count_before = self.entries.len();
         self.entries.retain(|_, producer| {
             let since = *producer.idle_since.get_or_insert(now);
             producer.txn_first.is_some() || now.0.saturating_sub(since.0) < expiry_ms
@@ -340,7 +342,8 @@ impl Producer {
     /// A coordinator resends a marker if the response was lost. A marker with its transaction's own epoch is always accepted again. One
     /// with a bumped epoch is accepted again only if no new transaction is open.
     fn check_marker(&self, batch: &BatchHeader, marker: Marker, evidence: TxnEvidence<'_>) -> Result<(), AppendError> {
-        let (producer_id, epoch) = (batch.producer_id, batch.producer_epoch);
+        let producer_id = batch.producer_id;
+        let epoch = batch.producer_epoch;
         if matches!(evidence, TxnEvidence::RaisedEpoch) && epoch == self.epoch && self.txn_first.is_some() {
             return Err(AppendError::MarkerTooLate { producer_id, epoch });
         }

@@ -37,7 +37,8 @@ impl Log {
             let Replayed { mut aborted, bytes_len, is_partial } = self.replay_valid(i, from)?;
             self.bytes_since_snapshot += bytes_len;
             self.integrity.has_partial_producers |= is_partial;
-            let (is_closed, segment) = (i + 1 < self.segments.len(), &mut self.segments[i]);
+            let is_closed = i + 1 < self.segments.len();
+            let segment = &mut self.segments[i];
             let path = FileKind::TxnIndex.path(&self.dir, segment.base);
             if self.integrity.has_partial_producers {
                 // The existing entries were made with all batches in view.
@@ -59,7 +60,8 @@ impl Log {
 
     /// Drops the aborted transactions that end at or after `from`. A replay adds back those that are still in the log.
     fn forget_aborted(&mut self, from: Offset) -> io::Result<()> {
-        let (dir, first) = (Arc::clone(&self.dir), self.segment_of(from));
+        let dir = Arc::clone(&self.dir);
+        let first = self.segment_of(from);
         self.segments.iter_mut().skip(first).try_for_each(|segment| segment.forget_aborted(from, &dir))
     }
 
@@ -102,7 +104,9 @@ fn replay_bytes(path: &Path, bytes: Range<u64>, from: Offset, producers: &mut Pr
         return Ok(());
     }
     let file = LogFile::open_to_read(path)?;
-    let (mut reader, mut position, mut last) = (BatchReader::new(&file, bytes.end), bytes.start, -1);
+    let mut reader = BatchReader::new(&file, bytes.end);
+    let mut position = bytes.start;
+    let mut last = -1;
     while let Ok(batch) = reader.batch_at(position)? {
         let header = batch.header();
         // Batches without a producer do not change the state, so their CRC can wait.

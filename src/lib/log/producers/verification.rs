@@ -94,13 +94,15 @@ impl Verifications {
         let last_guard = &mut self.last_guard;
         let verification = self.pending.entry(producer.id).or_insert_with(|| {
             *last_guard += 1;
-            let (guard, lowest_sequence) = (VerificationGuard(*last_guard), Sequence::wrapped(producer.base_sequence));
+            let guard = VerificationGuard(*last_guard);
+            let lowest_sequence = Sequence::wrapped(producer.base_sequence);
             Verification { guard, epoch: producer.epoch, lowest_sequence, begins_at_zero, started_at: now }
         });
         let sequence = Sequence::wrapped(producer.base_sequence);
         if producer.epoch > verification.epoch || (verification.epoch == producer.epoch && sequence.is_before(verification.lowest_sequence))
         {
-            (verification.epoch, verification.lowest_sequence) = (producer.epoch, sequence);
+            verification.epoch = producer.epoch;
+            verification.lowest_sequence = sequence;
         }
         verification.guard
     }

@@ -111,7 +111,8 @@ impl Log {
     ) -> Result<Log, LogError> {
         let stored = StoredManifest::read(&dir).map_err(io_at(dir.join(MANIFEST)))?;
         let is_complete = params.shutdown != Shutdown::PowerLost;
-        let (had_manifest, is_corrupt) = (!matches!(stored, StoredManifest::Absent), matches!(stored, StoredManifest::Corrupt));
+        let had_manifest = !matches!(stored, StoredManifest::Absent);
+        let is_corrupt = matches!(stored, StoredManifest::Corrupt);
         let restored = Vec::from_iter((is_corrupt && is_complete).then(|| dir.join(MANIFEST)));
         let manifest = stored.valid().filter(|manifest| manifest.topic_id == topic_id);
         // A checkpointed start beyond the committed offset is wrong, and is corrected below.
@@ -215,7 +216,8 @@ impl Log {
         manifest: Option<&Manifest>,
         shutdown: Shutdown,
     ) -> Result<(), LogError> {
-        let (start, end) = (self.start, self.end);
+        let start = self.start;
+        let end = self.end;
         if checkpointed.is_none() && start < end {
             self.rebuild_epochs();
         }
@@ -261,12 +263,15 @@ impl Log {
         manifest: Option<&Manifest>,
         now: WallMs,
     ) -> Result<(), LogError> {
-        let (mut i, mut unlisted, mut reindexing) = (0, None, listing.reindexing.clone());
+        let mut i = 0;
+        let mut unlisted = None;
+        let mut reindexing = listing.reindexing.clone();
         while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
             if let Some(entry) =
                 manifest.and_then(|manifest| manifest.segments.get(&base)).filter(|_| self.segments[i].health.damage.is_some())
             {
-                (self.end, i) = (entry.end, i + 1);
+                self.end = entry.end;
+                i = i + 1;
                 continue;
             }
             let file_len = self.segments[i].bytes_len;
@@ -444,7 +449,8 @@ impl Log {
         segment.first_timestamp = first_header(&file)?.map(|first| first.max_timestamp).filter(|first| *first >= 0);
         segment.held_since = segment.first_timestamp.map(|first| WallMs(first).min(segment.created_at));
         // A marker may belong to an empty transaction. After a partial scan, an unlisted one does not justify reading the whole segment.
-        let (is_read_whole, mut has_unlisted_abort) = (position == 0, false);
+        let is_read_whole = position == 0;
+        let mut has_unlisted_abort = false;
         while let Some(batch) = valid_batch_after(reader.batch_at(position)?, self.end) {
             let header = batch.header();
             let skips_too_far =
@@ -527,14 +533,18 @@ impl Log {
     /// Rebuilds the producer state after a truncation.
     pub(in crate::log) fn rebuild_producers(&mut self, now: WallMs) -> Result<(), LogError> {
         self.verifications.clear();
-        (self.producers, self.snapshot_at, self.bytes_since_snapshot) = (Producers::default(), None, 0);
+        self.producers = Producers::default();
+        self.snapshot_at = None;
+        self.bytes_since_snapshot = 0;
         self.recover_producers(files_of(FileKind::Snapshot, &self.dir)?, now)
     }
 
     /// Clears the producer state and deletes all snapshots, after the log was emptied.
     pub(in crate::log) fn forget_producers(&mut self) -> Result<(), LogError> {
         self.verifications.clear();
-        (self.producers, self.snapshot_at, self.bytes_since_snapshot) = (Producers::default(), None, 0);
+        self.producers = Producers::default();
+        self.snapshot_at = None;
+        self.bytes_since_snapshot = 0;
         for at in files_of(FileKind::Snapshot, &self.dir)? {
             let path = FileKind::Snapshot.path(&self.dir, at);
             std::fs::remove_file(&path).map_err(io_at(path))?;

@@ -32,7 +32,8 @@ impl Log {
     pub(in crate::log) fn reconcile_lengths(&mut self, manifest: Option<&Manifest>, shutdown: Shutdown) -> io::Result<()> {
         let last = self.active_base();
         for segment in &mut self.segments {
-            let (base, found) = (segment.base, segment.bytes_len);
+            let base = segment.base;
+            let found = segment.bytes_len;
             let fixes_end = manifest.is_some_and(|manifest| manifest.fixes_end(base, Some(last), shutdown));
             let entry = manifest.and_then(|manifest| manifest.segments.get(&base)).filter(|entry| fixes_end || found >= entry.bytes_len);
             let (count, checksum) = match entry {
@@ -56,7 +57,8 @@ impl Log {
     /// After the `i`th segment, whose file has `file_len` bytes, was read as far as it is valid: marks it as damaged if no
     /// crash explains its end. Returns whether it did.
     pub(in crate::log) fn reconcile_scan(&mut self, i: usize, file_len: u64, manifest: &Manifest, shutdown: Shutdown) -> io::Result<bool> {
-        let (base, valid_len) = (self.segments[i].base, self.segments[i].bytes_len);
+        let base = self.segments[i].base;
+        let valid_len = self.segments[i].bytes_len;
         let next = self.segments.get(i + 1).map(|next| next.base);
         let entry = manifest.segments.get(&base).filter(|entry| entry.bytes_len == file_len && manifest.fixes_end(base, next, shutdown));
         let damaged = match (entry, next) {
@@ -67,7 +69,9 @@ impl Log {
         };
         let Some((bytes_len, end)) = damaged else { return Ok(false) };
         let segment = &mut self.segments[i];
-        (segment.bytes_len, segment.health.digest, self.end) = (bytes_len, None, end);
+        segment.bytes_len = bytes_len;
+        segment.health.digest = None;
+        self.end = end;
         segment.mark_damaged(Flaw::Contents);
         segment.set_max_timestamp(None);
         Ok(true)
@@ -77,11 +81,13 @@ impl Log {
     fn reconcile_tail(&self, file_len: u64) -> io::Result<Option<(u64, Offset)>> {
         let file = LogFile::open_to_read(&FileKind::Log.path(&self.dir, self.active_base()))?;
         let Some(mut position) = stated_end(&file, self.active().bytes_len) else { return Ok(None) };
-        let (mut reader, mut end) = (BatchReader::new(&file, file_len), self.end);
+        let mut reader = BatchReader::new(&file, file_len);
+        let mut end = self.end;
         while let Ok(batch) = reader.batch_at(position)?
             && let Some(offsets) = offsets_of(batch.header()).filter(|offsets| offsets.start >= end && batch.check_crc().is_ok())
         {
-            (position, end) = (position + batch.bytes().len() as u64, offsets.end);
+            position = position + batch.bytes().len() as u64;
+            end = offsets.end;
         }
         Ok((end > self.end).then_some((position, end)))
     }
@@ -101,7 +107,8 @@ impl Log {
     /// After all segments were read: takes over what the manifest knows about those that have not changed.
     pub(in crate::log) fn reconcile_entries(&mut self, manifest: &Manifest, now: WallMs) {
         for i in 0..self.segments.len() {
-            let (end, segment) = (self.segment_end(i), &mut self.segments[i]);
+            let end = self.segment_end(i);
+            let segment = &mut self.segments[i];
             if let Some(entry) =
                 manifest.segments.get(&segment.base).filter(|entry| (entry.bytes_len, entry.end) == (segment.bytes_len, end))
             {

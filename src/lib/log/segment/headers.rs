@@ -75,7 +75,8 @@ impl BatchHeaders<'_> {
             if self.source == ReadFrom::Disk {
                 self.file.read_at(self.position, &mut self.chunk)?;
             } else if !self.file.read_cached_at(self.position, &mut self.chunk)? {
-                let (file, bytes_len) = (Arc::clone(&self.file), left.min(LOADED_BYTES));
+                let file = Arc::clone(&self.file);
+                let bytes_len = left.min(LOADED_BYTES);
                 return Err(ReadError::OnDisk(Uncached::Slice(FileSlice { file, position: self.position, bytes_len, lease: None })));
             }
         }

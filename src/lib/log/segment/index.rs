@@ -242,7 +242,8 @@ impl<const N: usize> Entries<'_, N> {
 
     /// Binary search: returns the number of leading entries for which `predicate` is true.
     pub(in crate::log) fn partition_point(&self, predicate: impl Fn(&[u8; N]) -> bool) -> usize {
-        let (mut low, mut high) = (0, self.count());
+        let mut low = 0;
+        let mut high = self.count();
         while low < high {
             let middle = low + (high - low) / 2;
             if self.get(middle).as_ref().is_some_and(&predicate) { low = middle + 1 } else { high = middle }

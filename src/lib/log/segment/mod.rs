@@ -143,7 +143,8 @@ pub(in crate::log) struct BatchEntry {
 impl BatchEntry {
     /// Returns `None` if the header has negative offsets.
     pub(in crate::log) fn location(&self) -> Option<BatchLocation> {
-        let (base, last) = (Offset::new(self.header.base_offset)?, Offset::new(self.header.last_offset())?);
+        let base = Offset::new(self.header.base_offset)?;
+        let last = Offset::new(self.header.last_offset())?;
         Some(BatchLocation { base, last, position: self.position, end: self.end() })
     }
 
@@ -311,7 +312,8 @@ impl Segment {
         dir: &Path,
         is_valid: impl FnOnce(MaxTimestamp) -> io::Result<bool>,
     ) -> io::Result<()> {
-        let (index, times) = (FileKind::Index.path(dir, self.base), FileKind::TimeIndex.path(dir, self.base));
+        let index = FileKind::Index.path(dir, self.base);
+        let times = FileKind::TimeIndex.path(dir, self.base);
         let entries = self.offsets.entries(|| index.clone())?;
         // Keep the entry for the batch at `position` too, unless the scan starts at 0.
         let keep =
@@ -365,8 +367,9 @@ impl Segment {
     /// Drops the index entries past the end of the file. Returns the offset after the last batch, if there is one.
     pub(in crate::log) fn truncate_indexes(&mut self, dir: &Path) -> io::Result<Option<Offset>> {
         let position = self.bytes_len;
-        let (index, times, aborted) =
-            (FileKind::Index.path(dir, self.base), FileKind::TimeIndex.path(dir, self.base), FileKind::TxnIndex.path(dir, self.base));
+        let index = FileKind::Index.path(dir, self.base);
+        let times = FileKind::TimeIndex.path(dir, self.base);
+        let aborted = FileKind::TxnIndex.path(dir, self.base);
         let keep =
             self.offsets.entries(|| index.clone())?.partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) < position);
         self.offsets.truncate(keep, &index)?;
@@ -403,7 +406,8 @@ impl Segment {
         self.bytes_since_entry = since;
         self.set_max_timestamp(max_timestamp);
         if self.bytes_len == 0 {
-            (self.first_timestamp, self.held_since) = (None, None);
+            self.first_timestamp = None;
+            self.held_since = None;
         }
         Ok(())
     }
@@ -427,7 +431,8 @@ impl Segment {
     /// overflow. `more` is the number of buffered batches that are not indexed yet.
     pub(in crate::log) fn is_full_for(&self, last: Offset, more: usize, index_bytes_max: u32) -> bool {
         let capacity = index_bytes_max as usize;
-        let (offsets, times) = (self.offsets.count() + more, self.times.count() + more);
+        let offsets = self.offsets.count() + more;
+        let times = self.times.count() + more;
         (last - self.base).get() > i64::from(i32::MAX) || offsets * 8 + 7 >= capacity || times * 12 + 11 >= capacity
     }
 
@@ -539,8 +544,9 @@ impl Segment {
     /// The time index is written first. Recovery scans from the last offset index entry, and trusts the time index for everything before
     /// it.
     pub(in crate::log) fn write_indexes(&mut self, dir: &Path, exactly: bool) -> io::Result<()> {
-        let (index, times, aborted) =
-            (FileKind::Index.path(dir, self.base), FileKind::TimeIndex.path(dir, self.base), FileKind::TxnIndex.path(dir, self.base));
+        let index = FileKind::Index.path(dir, self.base);
+        let times = FileKind::TimeIndex.path(dir, self.base);
+        let aborted = FileKind::TxnIndex.path(dir, self.base);
         if exactly {
             self.times.write_exactly(&times)?;
             self.offsets.write_exactly(&index)?;

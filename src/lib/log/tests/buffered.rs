@@ -22,8 +22,10 @@ fn files(dir: &Path) -> Vec<(String, Vec<u8>)> {
 #[test]
 fn buffered_and_unbuffered_appends_produce_the_same_files() {
     let config = config(&[("segment.bytes", "3000000"), ("segment.index.bytes", "600")]);
-    let (alone, together) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
-    let (mut one, mut other) = (open(alone.path(), &config, CLEAN), open(together.path(), &config, CLEAN));
+    let alone = tempfile::tempdir().expect("a directory");
+    let together = tempfile::tempdir().expect("a directory");
+    let mut one = open(alone.path(), &config, CLEAN);
+    let mut other = open(together.path(), &config, CLEAN);
     let mut gathered_at_once = 0;
     let mut waiting = 0;
     for (round, bytes_len) in sizes().take(900).enumerate() {

@@ -183,7 +183,9 @@ pub(super) fn three_to_be_merged(dir: &Path) -> Log {
 /// Simulates a crash after `taken` steps of a swap. Returns the total number of steps.
 pub(super) fn crash_during_swap(mut log: Log, taken: usize) -> usize {
     let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
-    let (mut steps_count, work, aside) = (0, log.dir().join(COMPACTING), log.dir().with_extension("aside"));
+    let mut steps_count = 0;
+    let work = log.dir().join(COMPACTING);
+    let aside = log.dir().with_extension("aside");
     let crash = |output: &mut Compacted| {
         let steps = output.steps(log.dir());
         log.prepare_swap(output)?;
@@ -209,7 +211,9 @@ fn crash_during_a_swap_loses_nothing() {
             let dir = tempfile::tempdir().expect("a directory");
             let log = three_to_be_merged(dir.path());
             let aborted_txns = |log: &Log| log.aborted(Offset::ZERO, log.end()).expect("reads");
-            let (end, records, aborted) = (log.end(), last_of_keys(&log), aborted_txns(&log));
+            let end = log.end();
+            let records = last_of_keys(&log);
+            let aborted = aborted_txns(&log);
 
             steps_count = crash_during_swap(log, taken);
             // Recovery does not scan flushed segments.
@@ -241,7 +245,8 @@ fn replaced_segments_are_removed_after_an_interrupted_recovery() {
         output.steps(log.dir()).into_iter().take(4).try_for_each(|step| step.apply()).map(|()| false)
     })
     .expect("runs");
-    let (synced, obstacle) = (RecoveryParams { recovery_point: log.end(), ..DIED }, log.dir().join(format!("{:020}.index", 2)));
+    let synced = RecoveryParams { recovery_point: log.end(), ..DIED };
+    let obstacle = log.dir().join(format!("{:020}.index", 2));
     drop(log);
     std::fs::remove_file(&obstacle).and_then(|()| std::fs::create_dir(&obstacle)).expect("creates");
     try_open(dir.path(), &small_config("compact"), synced).expect_err("the second segment cannot be removed");
@@ -258,12 +263,14 @@ fn failed_swap_step_loses_nothing() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut log = three_to_be_merged(dir.path());
         let all = |log: &Log| (last_of_keys(log), log.aborted(Offset::ZERO, log.end()).expect("reads"));
-        let (end, before) = (log.end(), all(&log));
+        let end = log.end();
+        let before = all(&log);
         let job = log.compact_job(NOW, end).expect("a job").expect("is due");
         let failed = job.run(|output| {
             // A rename fails if its source is missing, and a removal fails on a directory.
             let (FileOp::Rename { from: path, .. } | FileOp::Remove(path)) = output.steps(log.dir()).swap_remove(failing);
-            let (aside, is_old) = (dir.path().join("aside"), path.parent() == Some(log.dir()));
+            let aside = dir.path().join("aside");
+            let is_old = path.parent() == Some(log.dir());
             let was_there = std::fs::rename(&path, &aside).is_ok();
             is_old.then(|| std::fs::create_dir(&path).expect("creates"));
             let done = log.compacted(output);

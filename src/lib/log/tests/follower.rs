@@ -49,7 +49,9 @@ fn follower_has_the_same_bytes_and_producer_state() {
 fn expired_producer_may_skip_sequences_in_a_compacted_log() {
     let dir = tempfile::tempdir().expect("a directory");
     let leader = batches(&leader(dir.path(), 2));
-    let (old, young, rest) = (2 * 86_400_000, 0, crate::log::producers::KAFKA_EXPIRY_INTERVAL_MS);
+    let old = 2 * 86_400_000;
+    let young = 0;
+    let rest = crate::log::producers::KAFKA_EXPIRY_INTERVAL_MS;
     // `expected` is whether the batch is a duplicate, and is `None` if it is rejected.
     for (policy, age_ms, rest_ms, sequence, expected) in [
         ("compact", old, rest, 6, Some(false)),
@@ -491,7 +493,8 @@ fn gap_beyond_the_index_range_is_not_damage() {
 /// On btrfs, the epoch checkpoint can reach the disk before the truncation that preceded it.
 #[test]
 fn epochs_match_the_records_after_power_loss() {
-    let (dir, config) = (tempfile::tempdir().expect("a directory"), config(&[]));
+    let dir = tempfile::tempdir().expect("a directory");
+    let config = config(&[]);
     let mut log = open(dir.path(), &config, CLEAN);
     for leader_epoch in [0, 1, 1] {
         log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(leader_epoch), NOW).expect("appends");

@@ -94,7 +94,8 @@ fn kafka_log_matches_the_output_of_its_dump_tool() {
         let want = |line: &&str| line.starts_with("baseOffset: ");
         let dumped: Vec<&str> = dump.lines().filter(want).collect();
         let ours: Vec<&str> = lines.iter().map(String::as_str).filter(want).collect();
-        let (mut dumped_sorted, mut ours_sorted) = (dumped.clone(), ours.clone());
+        let mut dumped_sorted = dumped.clone();
+        let mut ours_sorted = ours.clone();
         dumped_sorted.sort_unstable();
         ours_sorted.sort_unstable();
         assert_eq!(ours_sorted, dumped_sorted);

@@ -29,7 +29,8 @@ pub(crate) const NOW: WallMs = WallMs(1_700_000_000_000);
 
 pub(crate) fn config(set: &[(&str, &str)]) -> Arc<LogConfig> {
     let own: Settings = set.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    let (fixed, live) = (Settings::new(), Settings::new());
+    let fixed = Settings::new();
+    let live = Settings::new();
     let layers = Layers { fixed: &fixed, node: &live, cluster: &live };
     Arc::new(LogConfig { topic: TopicConfig::read(&layers, &own), producer_expiry_ms: 86_400_000 })
 }
@@ -318,7 +319,8 @@ fn max_compaction_lag_rolls_an_idle_segment() {
 fn segment_jitter_varies_the_roll_time() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = open(dir.path(), &config(&[("segment.ms", "1000"), ("segment.jitter.ms", "500")]), CLEAN);
-    let (mut began, mut ages) = (0, std::collections::BTreeSet::new());
+    let mut began = 0;
+    let mut ages = std::collections::BTreeSet::new();
     for after_ms in 0..5000 {
         let segments_count = log.segments_count();
         log.append_as_leader(&batch(&[b"one"], NOW.0 + after_ms), epoch(0), NOW).expect("appends");
@@ -383,7 +385,8 @@ fn max_timestamp_lookup_skips_deleted_records() {
 
 #[test]
 fn many_producers_are_checked_less_often_but_still_expire() {
-    let (dir, config) = (tempfile::tempdir().expect("a directory"), config(&[]));
+    let dir = tempfile::tempdir().expect("a directory");
+    let config = config(&[]);
     let mut log = open(dir.path(), &config, CLEAN);
     for id in 0..1000 {
         let batch = stamped(&[b"a"], NOW.0, ProducerStamp { id, epoch: 0, base_sequence: 0 }, Attributes::default());
@@ -399,7 +402,8 @@ fn many_producers_are_checked_less_often_but_still_expire() {
 /// After a clean shutdown, Apache Kafka applies retention by the last time index entry.
 #[test]
 fn close_adds_the_max_timestamp_to_the_time_index_once() {
-    let (dir, config) = (tempfile::tempdir().expect("a directory"), config(&[]));
+    let dir = tempfile::tempdir().expect("a directory");
+    let config = config(&[]);
     let times = || std::fs::read(dir.path().join("t-0/00000000000000000000.timeindex")).expect("a file");
     let max_timestamp =
         || times().last_chunk().map(segment::index::TimeEntry::from_bytes).map(|entry| (entry.timestamp - NOW.0, entry.relative));
@@ -440,7 +444,8 @@ fn recovery_deletes_only_the_brokers_temporary_files() {
 /// Recovery scans from the last offset index entry, and relies on the time index for everything before it.
 #[test]
 fn max_timestamp_in_the_middle_of_a_segment_survives_a_crash() {
-    let (dir, config) = (tempfile::tempdir().expect("a directory"), config(&[("index.interval.bytes", "0")]));
+    let dir = tempfile::tempdir().expect("a directory");
+    let config = config(&[("index.interval.bytes", "0")]);
     let mut log = open(dir.path(), &config, CLEAN);
     for number in 0..1500 {
         log.append_as_leader(&batch(&[b"a"], if number == 100 { NOW.0 } else { 5 }), epoch(0), NOW).expect("appends");
@@ -454,11 +459,13 @@ fn max_timestamp_in_the_middle_of_a_segment_survives_a_crash() {
 /// An append must neither leave a hole nor recreate a deleted segment.
 #[test]
 fn append_fails_if_the_file_was_shortened_or_deleted() {
-    let (dir, config) = (tempfile::tempdir().expect("a directory"), config(&[]));
+    let dir = tempfile::tempdir().expect("a directory");
+    let config = config(&[]);
     let mut log = open(dir.path(), &config, CLEAN);
     log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
     log.close(NOW).expect("closes");
-    let (mut log, path) = (open(dir.path(), &config, CLEAN), dir.path().join("t-0/00000000000000000000.log"));
+    let mut log = open(dir.path(), &config, CLEAN);
+    let path = dir.path().join("t-0/00000000000000000000.log");
     let mut is_refused = || {
         log.active_mut().release_resources();
         log.append_as_leader(&batch(&[b"b"], NOW.0), epoch(0), NOW).is_err()

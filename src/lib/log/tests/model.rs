@@ -133,7 +133,8 @@ impl Run {
     }
 
     fn check(&self) {
-        let (log, model) = (self.log.as_ref().expect("open"), &self.model);
+        let log = self.log.as_ref().expect("open");
+        let model = &self.model;
         assert_eq!((log.start().get(), log.end().get()), (model.start, model.end));
         let at = model.batches.partition_point(|(base, _, _)| *base <= model.start).saturating_sub(1);
         let from = if model.start == model.end { model.batches.len() } else { at };
@@ -219,7 +220,8 @@ fn retention_takes_old_segments_by_size_and_by_time() {
         let log = run.log();
         assert!(Offset::ZERO < log.start() && log.start() < log.end());
         assert!(log.size_bytes() < size / 2 + 400_000, "{key}: {} of {size}", log.size_bytes());
-        let (start, end) = (log.start(), log.end());
+        let start = log.start();
+        let end = log.end();
         run.reopen(Shutdown::ProcessDied, 0);
         assert_eq!((run.log().start(), run.log().end()), (start, end));
         let left = read_all(run.log(), start, 100_000);
@@ -238,7 +240,8 @@ fn compaction_keeps_the_last_of_each_key_over_restarts() {
     for i in 0..3000i64 {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         for j in 0..2 {
-            let (key, value) = (format!("k{}", (i * 7 + j * 3) % 50).into_bytes(), format!("v{i}.{j}").into_bytes());
+            let key = format!("k{}", (i * 7 + j * 3) % 50).into_bytes();
+            let value = format!("v{i}.{j}").into_bytes();
             builder.append(NOW.0, Some(&key), Some(&value), &[]).expect("fits");
             last.insert(key, (2 * i + j, value));
         }

@@ -24,7 +24,8 @@ fn log_recovers_after_a_failed_roll() {
         for _ in 0..3 {
             log.append_as_leader(&batch(&[b"small"], NOW.0), epoch(0), NOW).expect("appends");
         }
-        let (end, all) = (log.end(), read_all(&log, Offset::ZERO, usize::MAX));
+        let end = log.end();
+        let all = read_all(&log, Offset::ZERO, usize::MAX);
         if closes {
             log.close(NOW).expect("closes");
         } else {
@@ -137,7 +138,8 @@ fn lost_epoch_checkpoint_is_rebuilt_from_the_batches() {
         log.append_as_leader(&batch(&[&[1; 300_000]], NOW.0), epoch(i / 2), NOW).expect("appends");
     }
     let ends = |log: &Log| (0..5).map(|n| log.end_of_epoch(epoch(n))).collect::<Vec<_>>();
-    let (known, end) = (ends(&log), log.end());
+    let known = ends(&log);
+    let end = log.end();
     log.close(NOW).expect("closes");
     let path = dir.path().join("t-0/leader-epoch-checkpoint");
     for opened in [CLEAN, DIED, RecoveryParams { recovery_point: end, ..POWER }] {

@@ -19,14 +19,16 @@ struct Replica {
 
 impl Replica {
     fn empty(policy: &str) -> Replica {
-        let (data, mut config) = (tempfile::tempdir().expect("a directory"), LogConfig::clone(&small_config(policy)));
+        let data = tempfile::tempdir().expect("a directory");
+        let mut config = LogConfig::clone(&small_config(policy));
         config.topic.delete_retention_ms = 0;
         Replica { log: open(data.path(), &Arc::new(config), CLEAN), data }
     }
 
     /// Several segments with three epochs, tombstones, and committed and aborted transactions.
     fn filled(policy: &str, seed: u64) -> Replica {
-        let (mut replica, mut rng) = (Replica::empty(policy), fastrand::Rng::with_seed(seed));
+        let mut replica = Replica::empty(policy);
+        let mut rng = fastrand::Rng::with_seed(seed);
         for i in 0..60 {
             let mut builder = BatchBuilder::new(BatchOptions::default());
             if i % 2 == 0 {
@@ -106,7 +108,8 @@ fn repair(log: &mut Log, peers: &mut [RepairSource<'_>]) -> Result<(), RepairErr
 
 /// Returns the records that a `read_committed` consumer gets, and the offset at which it stops.
 fn consume(log: &Log) -> (Records, Offset) {
-    let (mut records, mut at) = (Records::new(), log.start());
+    let mut records = Records::new();
+    let mut at = log.start();
     while let Ok(Some(slice)) = log.read(at, 300, log.end(), true)
         && let Ok(aborted) = log.aborted_in(&slice, at, log.end())
     {
@@ -152,9 +155,12 @@ fn damage_and_repair(seed: u64) {
     let [mut own, peer] = [(); 2].map(|()| Replica::filled(policy, seed).compacted(rng.u8(..=passes_max)));
     own.log.save_manifest();
     let (before, _) = consume(&own.log);
-    let (shutdown, mut what, mut audited) = (rng.choice([None, Some(CLEAN), Some(CLEAN), Some(DIED)]).flatten(), String::new(), None);
+    let shutdown = rng.choice([None, Some(CLEAN), Some(CLEAN), Some(DIED)]).flatten();
+    let mut what = String::new();
+    let mut audited = None;
     let mut damage = |dir: &Path| {
-        let (mut files, only_segments) = (files_in(dir), rng.bool());
+        let mut files = files_in(dir);
+        let only_segments = rng.bool();
         files.retain(|file| !only_segments || file.extension().is_some_and(|it| it == "log"));
         what = format!(
             "seed {seed}, {policy}, {:?}: {}",
@@ -226,8 +232,9 @@ fn without_a_good_copy_only_the_damaged_batch_is_unreadable() {
 
 #[test]
 fn diverged_peer_and_an_unverified_gap_are_no_good_copy() {
-    let (mut own, good, mut diverged) =
-        (Replica::filled("delete", 1).with_bad_batch(40), Replica::filled("delete", 1), Replica::empty("delete"));
+    let mut own = Replica::filled("delete", 1).with_bad_batch(40);
+    let good = Replica::filled("delete", 1);
+    let mut diverged = Replica::empty("delete");
     (0..70).for_each(|key| put(&mut diverged.log, key, b"epoch 0", NOW.0));
     let released = |skipped: i64| {
         let log = &good.log;
@@ -312,7 +319,8 @@ fn damaged_segment_can_be_truncated_anywhere() {
 fn retention_deletes_a_segment_whose_file_is_missing() {
     let mut own = Replica::filled("delete", 1).restart(CLEAN, |_| ()).expect("opens");
     fs::remove_file(FileKind::Log.path(own.log.dir(), Offset::ZERO)).expect("removes");
-    let (later, end) = (WallMs(NOW.0 + 5000), own.log.end());
+    let later = WallMs(NOW.0 + 5000);
+    let end = own.log.end();
     own.log.retain(later, end, true).expect_err("finds the damage");
     assert!(own.log.needs_repair());
     scrub(&mut own.log);
@@ -386,7 +394,8 @@ fn damaged_commit_marker_does_not_abort_its_transaction() {
 
 #[test]
 fn compacted_log_waits_for_an_upgraded_in_sync_replica() {
-    let (mut own, stale) = (Replica::filled("compact", 1).with_bad_batch(3), Replica::filled("compact", 1));
+    let mut own = Replica::filled("compact", 1).with_bad_batch(3);
+    let stale = Replica::filled("compact", 1);
     let mut attempt =
         |read: PeerRead| repair(&mut own.log, &mut [RepairSource::new(move |_| read.clone()), source(&stale.log).in_sync(false)]);
     assert!(matches!(attempt(PeerRead::Unavailable), Err(RepairError::NoCopy(_))));

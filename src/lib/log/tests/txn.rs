@@ -132,7 +132,8 @@ fn verification_survives_the_previous_transactions_marker() {
 fn no_batch_overtakes_one_whose_coordinator_was_not_found() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = open(dir.path(), &config(&[]), CLEAN);
-    let (first, second) = (records(0, 7, &[b"a"]), records(0, 8, &[b"b"]));
+    let first = records(0, 7, &[b"a"]);
+    let second = records(0, 8, &[b"b"]);
     begin_verification(&mut log, &first, false).expect("verification begins");
     let guard = begin_verification(&mut log, &second, false).expect("verification begins");
     assert!(matches!(append(&mut log, &with_proof(second, guard)), Err(AppendError::OutOfOrderSequence { .. })));
@@ -148,7 +149,8 @@ fn no_batch_overtakes_one_whose_coordinator_was_not_found() {
 fn overtaking_check_handles_sequence_wraparound() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = open(dir.path(), &config(&[]), CLEAN);
-    let (first, second) = (records(0, i32::MAX, &[b"a"]), records(0, 0, &[b"b"]));
+    let first = records(0, i32::MAX, &[b"a"]);
+    let second = records(0, 0, &[b"b"]);
     begin_verification(&mut log, &first, false).expect("verification begins");
     let guard = begin_verification(&mut log, &second, false).expect("verification begins");
     assert_eq!([first, second].map(|batch| append(&mut log, &with_proof(batch, guard)).ok()), [Some(0), Some(1)]);
@@ -159,7 +161,8 @@ fn overtaking_check_handles_sequence_wraparound() {
 fn rejecting_a_fenced_producer_keeps_its_successors_guard() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = open(dir.path(), &config(&[]), CLEAN);
-    let (old, new) = (records(0, 0, &[b"old"]), records(1, 0, &[b"new"]));
+    let old = records(0, 0, &[b"old"]);
+    let new = records(1, 0, &[b"new"]);
     let end = |log: &mut Log, epoch: i16, proof: TxnProof| {
         let TxnProof::Verified(guard) = proof else { panic!("{proof:?}") };
         log.end_verification(ProducerStamp { id: PRODUCER, epoch, base_sequence: 0 }, guard);

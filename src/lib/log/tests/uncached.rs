@@ -41,7 +41,8 @@ fn check(kinds: &[FileKind], want: i64, look_up: impl Fn(&Log) -> Result<i64, Re
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = reopened(dir.path(), 1000, &[1; 5000]);
     for kind in kinds {
-        let (mut evicted_count, mut loads_count) = (0, 0);
+        let mut evicted_count = 0;
+        let mut loads_count = 0;
         // A fast disk may complete even a non-blocking read.
         while loads_count == 0 && evicted_count < 100 {
             log.active_mut().release_resources();

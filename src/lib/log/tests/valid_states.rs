@@ -11,7 +11,8 @@ pub(crate) fn each(mut visit: impl FnMut(&str, &Path)) {
         make(dir.path());
         visit(what, dir.path());
     };
-    let (mut taken, mut steps_count) = (0, 0);
+    let mut taken = 0;
+    let mut steps_count = 0;
     while taken <= steps_count {
         show(&format!("{taken} steps of a swap"), &mut |dir| steps_count = crash_during_swap(three_to_be_merged(dir), taken));
         taken += 1;

@@ -141,7 +141,8 @@ fn dropping_the_appender_cancels_its_job() {
 fn each_byte_is_written_back_once() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender(&dir);
-    let (mut written_back, mut calls) = (0, 0);
+    let mut written_back = 0;
+    let mut calls = 0;
     for _ in 0..2000 {
         appender.append(&[&[7; 10_000]]).expect("appends");
         if let Some(job) = appender.write_back() {
@@ -189,7 +190,8 @@ fn full_file_has_no_tail() {
 fn copy_on_write_file_has_no_window() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender(&dir);
-    (appender.has_windows, appender.pads_from) = (false, None);
+    appender.has_windows = false;
+    appender.pads_from = None;
     for _ in 0..1000 {
         appender.append(&[&[7; 10_000]]).expect("appends");
         assert!(!appender.has_window() && appender.prefault_job().is_none());
@@ -237,9 +239,11 @@ fn writes_are_padded_while_a_file_is_busy_and_far_from_full() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut appender = appender_upto(&dir, BYTES_MAX);
         appender.pads_from = Some(UNPADDED_BYTES);
-        let (mut want, mut padded_count) = (Vec::new(), 0);
+        let mut want = Vec::new();
+        let mut padded_count = 0;
         for round in 0..BYTES_MAX / bytes_len as u64 {
-            let (part, began) = (vec![round as u8 | 1; bytes_len], appender.end());
+            let part = vec![round as u8 | 1; bytes_len];
+            let began = appender.end();
             appender.append_reserved(&[&part[..16], &part[16..]]).expect("appends");
             want.extend_from_slice(&part);
             let file_len = appender.file().bytes_len().expect("a length");

@@ -202,7 +202,8 @@ pub fn packets_sent(socket: &impl AsFd) -> u32 {
     use nix::libc::{IPPROTO_TCP, TCP_INFO, getsockopt};
     /// The counter is the last of this many 32-bit words in `struct tcp_info`.
     const WORDS: u32 = 40;
-    let (mut info, mut bytes_len) = ([0u32; WORDS as usize], 4 * WORDS);
+    let mut info = [0u32; WORDS as usize];
+    let mut bytes_len = 4 * WORDS;
     // SAFETY: the call writes at most `bytes_len` bytes, which `info` has; the descriptor is borrowed, hence open.
     let done = unsafe { getsockopt(socket.as_fd().as_raw_fd(), IPPROTO_TCP, TCP_INFO, info.as_mut_ptr().cast(), &raw mut bytes_len) };
     assert_eq!(done, 0, "{}", io::Error::last_os_error());

@@ -195,7 +195,9 @@ pub fn variables(pid: i32) -> impl Iterator<Item = Vec<u8>> {
 
 /// Reads `cmdline` or `environ`. Both are empty during `execve`, and a descriptor opened before it reads EOF, so empty reads are retried.
 fn read_proc_file(pid: i32, name: &str) -> Vec<u8> {
-    let (deadline, mut bytes, mut empty_count) = (Instant::now() + EXEC_TIMEOUT, vec![0; READ_BUFFER_BYTES], 0);
+    let deadline = Instant::now() + EXEC_TIMEOUT;
+    let mut bytes = vec![0; READ_BUFFER_BYTES];
+    let mut empty_count = 0;
     loop {
         let Ok(len) = fs::File::open(format!("/proc/{pid}/{name}")).and_then(|mut file| file.read(&mut bytes)) else { return Vec::new() };
         match len {
@@ -405,7 +407,8 @@ mod tests {
     #[test]
     fn remount_changes_the_mount_id() {
         let sys = tempfile::tempdir().expect("a directory");
-        let (sys, device) = (sys.path(), nix::sys::stat::makedev(7, 3));
+        let sys = sys.path();
+        let device = nix::sys::stat::makedev(7, 3);
         fs::create_dir_all(sys.join("dev/block")).expect("creates");
         std::os::unix::fs::symlink("../../devices/virtual/block/loop3", sys.join("dev/block/7:3")).expect("links");
         assert_eq!(mount_id_in(sys, device), None);

@@ -230,7 +230,8 @@ fn kinfo(pid: i32) -> Option<[u8; KINFO_BYTES]> {
 
 /// Reads a value into `into`, and returns its length.
 fn sysctl(name: &mut [c_int], into: &mut [u8]) -> Option<usize> {
-    let (name_len, mut len) = (name.len().try_into().ok()?, into.len());
+    let name_len = name.len().try_into().ok()?;
+    let mut len = into.len();
     // SAFETY: the call reads `name_len` integers and writes at most `len` bytes.
     let done = unsafe { libc::sysctl(name.as_mut_ptr(), name_len, into.as_mut_ptr().cast(), &raw mut len, null_mut(), 0) };
     (done == 0).then_some(len)
@@ -238,7 +239,8 @@ fn sysctl(name: &mut [c_int], into: &mut [u8]) -> Option<usize> {
 
 /// Reads a value of at most `N` bytes, padded with zeros.
 fn named_sysctl<const N: usize>(name: &CStr) -> io::Result<[u8; N]> {
-    let (mut value, mut len) = ([0; N], N);
+    let mut value = [0; N];
+    let mut len = N;
     // SAFETY: the name ends with a NUL, and the call writes at most `len` bytes.
     nix::Error::result(unsafe { libc::sysctlbyname(name.as_ptr(), value.as_mut_ptr().cast(), &raw mut len, null_mut(), 0) })?;
     Ok(value)

@@ -64,7 +64,8 @@ fn receive(driver: &mut Driver<Unobserved>, compaction: Option<LeaderCompaction>
 
 #[test]
 fn a_follower_rebuilds_only_if_it_may_have_missed_a_tombstone_or_marker() {
-    let (plain, open_transaction) = (Attributes::default(), Attributes::default().transactional());
+    let plain = Attributes::default();
+    let open_transaction = Attributes::default().transactional();
     // The follower fetches offset 0 from the first leader, restarts, and is sent offset `next` by the second.
     for (case, first, attributes, second, next, is_in_sync, end) in [
         ("nothing was removed", leader(0, true), plain, leader(1, true), 50, false, Some(51)),

@@ -34,7 +34,8 @@ impl<D: Disk> Quorum<D> {
 
     /// Draws the id of a term that this node has just begun to lead. Its first entry must be in the store.
     pub(super) fn start_term(&mut self) {
-        let (raft, stored) = (&self.node.raft, self.node.store().stored());
+        let raft = &self.node.raft;
+        let stored = self.node.store().stored();
         if raft.state == StateRole::Leader && stored.history.id_of(raft.term).is_none() {
             let history = History::of(stored).with_last_id(self.term_ids.i64(1..));
             self.node.mut_store().set_history(history);
@@ -151,7 +152,9 @@ impl<D: Disk> Quorum<D> {
         let is_diverged = self.node.raft.raft_log.is_up_to_date(request.index, request.log_term)
             && (request.index < self.known_commit() || self.conflicts_with(&message.history));
         if is_diverged && self.diverged_peers.insert(message.from()) {
-            let (node, candidate, event) = (self.config.me.get(), message.from(), "metadata_diverged");
+            let node = self.config.me.get();
+            let candidate = message.from();
+            let event = "metadata_diverged";
             tracing::warn!(
                 target: "klog::raft", node, %event,
                 "not voting for node {candidate}: it lacks metadata that is committed here; start all voters to find out which must recover"
@@ -168,7 +171,8 @@ impl<D: Disk> Quorum<D> {
     pub(super) fn conflicts_with(&self, theirs: &History) -> bool {
         let ours = &self.node.store().stored().history;
         let Some(oldest) = theirs.terms().first().filter(|_| theirs != ours) else { return false };
-        let (commit, last_term) = (self.known_commit(), self.node.raft.raft_log.last_term());
+        let commit = self.known_commit();
+        let last_term = self.node.raft.raft_log.last_term();
         let (index, term) = theirs.term_at(commit).map_or((oldest.index, oldest.term), |term| (commit, term));
         let mut shared = theirs.terms().iter().filter(|start| start.term <= last_term);
         self.contradicts(index, term) || shared.any(|start| start.id.zip(ours.id_of(start.term)).is_some_and(|(a, b)| a != b))

@@ -80,7 +80,8 @@ impl<D: Disk> Quorum<D> {
     /// Proposes a membership change. It takes effect when its entry, which is empty, is emitted.
     pub fn change_members(&mut self, change: MembershipChange) -> Result<Proposed, MembershipChangeError> {
         self.check_is_leader()?;
-        let (voters, learners) = (self.voters(), self.learners());
+        let voters = self.voters();
+        let learners = self.learners();
         let (kind, node, already) = match change {
             MembershipChange::AddLearner(node) => {
                 (ConfChangeType::AddLearnerNode, node, voters.contains(&node) || learners.contains(&node))

@@ -41,7 +41,9 @@ impl<D: Disk> Quorum<D> {
 
     /// Passes a message to the `raft` crate, unless it is a pre-vote that has to wait for the others.
     pub(super) fn step_or_hold(&mut self, message: Message) {
-        let (me, raft, received) = (self.config.me, &self.node.raft, message.inner());
+        let me = self.config.me;
+        let raft = &self.node.raft;
+        let received = message.inner();
         let is_grant = received.get_msg_type() == MessageType::MsgRequestPreVoteResponse && !received.reject;
         let has_newer_log = received.get_msg_type() == MessageType::MsgRequestPreVote
             && raft.state == StateRole::Follower

@@ -211,7 +211,8 @@ impl TestCluster {
         }
         state.quorum = Some(quorum);
         // A new cluster's log starts after entry 1, which is never stored. An initial voter counts it as applied.
-        (state.applied, state.digest) = (u64::from(self.voters.contains(&id(node))), 0);
+        state.applied = u64::from(self.voters.contains(&id(node)));
+        state.digest = 0;
         self.drain(node);
     }
 
@@ -225,7 +226,9 @@ impl TestCluster {
     /// Stops the node and gives it an empty disk.
     pub fn replace_disk(&mut self, node: i32) {
         let state = self.nodes.get_mut(&node).expect("a node");
-        (state.quorum, state.i_lead, state.leader) = (None, false, None);
+        state.quorum = None;
+        state.i_lead = false;
+        state.leader = None;
         state.disk = TestDisk::default();
     }
 
@@ -284,7 +287,8 @@ impl TestCluster {
             Output::Restore { index, state } => {
                 let digest = u64::from_be_bytes(state[..].try_into().expect("eight bytes"));
                 assert_eq!(digest, self.committed[&index].2, "the snapshot at {index} is what was committed");
-                (it.applied, it.digest) = (index, digest);
+                it.applied = index;
+                it.digest = digest;
                 it.restores += 1;
             }
             Output::Commit { index, term, entry } => {
@@ -298,7 +302,8 @@ impl TestCluster {
                 assert_eq!(self.committed.entry(index).or_insert_with(|| found.clone()), &found, "entry {index} at node {node}");
             }
             Output::Role { leader, term, i_lead } => {
-                (it.leader, it.i_lead) = (leader, i_lead);
+                it.leader = leader;
+                it.i_lead = i_lead;
                 let earlier = self.committed.iter().filter(|(_, (of, ..))| *of < term).map(|(index, _)| *index).max();
                 assert!(!i_lead || it.applied > earlier.unwrap_or(0), "a leader has applied the entries of earlier terms");
             }
@@ -309,7 +314,8 @@ impl TestCluster {
 
     pub fn compact(&mut self, node: i32) {
         let it = self.nodes.get_mut(&node).expect("a node");
-        let (index, state) = (it.applied, Bytes::copy_from_slice(&it.digest.to_be_bytes()));
+        let index = it.applied;
+        let state = Bytes::copy_from_slice(&it.digest.to_be_bytes());
         it.snapshot_wanted = false;
         if let Some(quorum) = it.quorum.as_mut() {
             quorum.compact(index, state).expect("writes");
@@ -392,7 +398,9 @@ impl TestCluster {
     /// Clears all faults, and runs until every node has applied all committed entries.
     pub fn heal(&mut self) {
         self.blocked_links.clear();
-        (self.loss_percent, self.delay_min, self.delay_max) = (0, 0, 0);
+        self.loss_percent = 0;
+        self.delay_min = 0;
+        self.delay_max = 0;
         let down: Vec<i32> = self.nodes.iter().filter(|(_, state)| state.quorum.is_none()).map(|(node, _)| *node).collect();
         for node in down {
             self.start(node);
@@ -409,7 +417,9 @@ impl TestCluster {
     /// Like [`TestCluster::heal`], but waits only for the current members.
     pub fn heal_members(&mut self) {
         self.blocked_links.clear();
-        (self.loss_percent, self.delay_min, self.delay_max) = (0, 0, 0);
+        self.loss_percent = 0;
+        self.delay_min = 0;
+        self.delay_max = 0;
         let down: Vec<i32> = self.nodes.iter().filter(|(_, state)| state.quorum.is_none()).map(|(node, _)| *node).collect();
         for node in down {
             self.start(node);

@@ -122,7 +122,8 @@ fn leader_is_stable_when_round_trips_exceed_the_timeout() {
         let mut cluster = TestCluster::new(3, seed);
         cluster.steps_until(timeout * 10, "a leader", |cluster| cluster.leader().is_some());
         let first = cluster.leader().expect("one leads");
-        (cluster.delay_min, cluster.delay_max) = (one_way, one_way);
+        cluster.delay_min = one_way;
+        cluster.delay_max = one_way;
         cluster.crash(first);
         cluster.start(first);
         cluster.steps_until(timeout * 100, "another leader", |cluster| cluster.leader().is_some());

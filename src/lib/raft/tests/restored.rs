@@ -51,7 +51,8 @@ fn fork(fork: Fork, strips_ids: bool) -> TestCluster {
     elect(&mut cluster, 2);
     cluster.quorum(2).change_members(MembershipChange::AddLearner(id(4))).expect("proposes");
     commit(&mut cluster, 2, 2);
-    let (backups, common) = ([2, 3].map(|node| (node, back_up(&cluster, node))), cluster.committed.clone());
+    let backups = [2, 3].map(|node| (node, back_up(&cluster, node)));
+    let common = cluster.committed.clone();
     for leader in [3, 1, 3].into_iter().take(fork.lost_terms) {
         let previous = cluster.leader().expect("has one");
         cluster.quorum(previous).transfer_to(id(leader)).expect("leads");

@@ -165,7 +165,8 @@ fn decode_tagged(codec: &PayloadCodec, mut tagged: Tagged<'_>, out: &mut Vec<u8>
 fn decode_local(local: &LocalSchema, bytes: &[u8], tagged: Option<Tagged<'_>>, out: &mut Vec<u8>) -> Result<bool, SerdeError> {
     let Some(mut tagged) = tagged else { return Ok(local.codec.decode(bytes, out)?) };
     if local.names_message {
-        let (schema, indexes) = (&local.codec.schema, tagged.take_indexes()?);
+        let schema = &local.codec.schema;
+        let indexes = tagged.take_indexes()?;
         let indexes = if indexes.is_empty() { &[0] } else { indexes.as_slice() };
         // Indexes that the file lacks are accepted, because it may be an excerpt of the writer's schema.
         if schema.message_indexes() != Some(indexes)

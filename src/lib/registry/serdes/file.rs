@@ -112,7 +112,8 @@ impl SchemaFile {
             references: file.import_names.iter().filter_map(|name| known.get(name).cloned()).collect(),
         };
         for (name, file) in &self.imports {
-            let (text, subject) = (text_of(file, &known), name.trim_start_matches(['.', '/']));
+            let text = text_of(file, &known);
+            let subject = name.trim_start_matches(['.', '/']);
             let target = relative_to(parent, subject);
             let found = match may_register {
                 true => Some(ensure_registered(registry, &target, &text, false)?.0),

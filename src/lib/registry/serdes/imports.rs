@@ -13,7 +13,8 @@ const AVRO_TYPES: &[&str] =
 /// Returns the names of the references that a schema needs. Invalid JSON is left for the schema parser to report.
 pub(super) fn names(schema_type: SchemaType, text: &str) -> Result<Vec<String>, SchemaError> {
     let json = serde_json::from_str(text).unwrap_or_default();
-    let (mut used, mut defined) = (BTreeSet::new(), BTreeSet::new());
+    let mut used = BTreeSet::new();
+    let mut defined = BTreeSet::new();
     match schema_type {
         SchemaType::Protobuf => return Schema::protobuf_imports(text),
         SchemaType::Avro => avro_names(&json, "", &mut used, &mut defined),

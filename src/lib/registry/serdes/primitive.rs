@@ -40,7 +40,8 @@ impl Primitive {
             "uuid" => return one(Field::Uuid),
             pack => pack,
         };
-        let (mut fields, mut is_little_endian) = (Vec::new(), false);
+        let mut fields = Vec::new();
+        let mut is_little_endian = false;
         for letter in pack.strip_suffix('$').unwrap_or(pack).chars() {
             match letter {
                 ' ' => {}

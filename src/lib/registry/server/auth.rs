@@ -69,7 +69,8 @@ impl Authenticator {
     pub async fn check(&self, headers: &HeaderMap) -> ApiResult<Caller> {
         let header = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
         let header = header.ok_or_else(|| Code::Unauthorized.with("the registry requires authentication"))?;
-        let (key, credentials) = (digest(header), Credentials::parse(header).ok_or_else(rejected)?);
+        let key = digest(header);
+        let credentials = Credentials::parse(header).ok_or_else(rejected)?;
         let is_current = |session: &Session| session.started.elapsed() < CACHE_TTL;
         if let Some(session) = lock(&self.sessions).get(&key).filter(|session| is_current(session)) {
             return Ok(Caller { credentials, session: Arc::clone(session) });

@@ -35,13 +35,15 @@ pub struct Candidate<'a> {
 
 impl<'a> Candidate<'a> {
     pub fn new(state: &'a State, request: &'a Request, subject: &str, mut text: SchemaText) -> ApiResult<Candidate<'a>> {
-        let (context, config) = (split_context(subject).0, settings::effective(state, Setting::Config, subject));
+        let context = split_context(subject).0;
+        let config = settings::effective(state, Setting::Config, subject);
         request.require_references(state, subject, &text.references)?;
         for reference in text.references.iter_mut().filter(|reference| reference.version == -1) {
             let latest = state.version(&qualify(context, &reference.subject), Version::Latest, false);
             reference.version = latest.map_err(|error| invalid(error.message))?.version;
         }
-        let (parsed, source) = (parse(state, Origin::Registered, &text, context), text.schema.clone());
+        let parsed = parse(state, Origin::Registered, &text, context);
+        let source = text.schema.clone();
         if let Ok(parsed) = &parsed {
             text.schema = if request.flag("normalize") || config["normalize"] == true { parsed.normalized() } else { parsed.stored() };
         }
@@ -123,7 +125,9 @@ impl<'a> Candidate<'a> {
         for stored in previous.take(if level.ends_with("_TRANSITIVE") { usize::MAX } else { 1 }) {
             let unchecked =
                 |error: ApiError| error.code.with(format!("{}; to register without a check, set the level to NONE", error.message));
-            let (old, new, version) = (parse_stored(self.state, stored).map_err(unchecked)?, self.parsed()?, stored.version);
+            let old = parse_stored(self.state, stored).map_err(unchecked)?;
+            let new = self.parsed()?;
+            let version = stored.version;
             let earlier_count = reasons.len();
             if !level.starts_with("FORWARD") {
                 let found = new.incompatibilities_under(policy, &old);
@@ -146,7 +150,9 @@ impl<'a> Candidate<'a> {
     /// Builds the subject's next version. It reuses the id of an identical schema in any subject.
     pub fn append(mut self, requested: Option<Version>) -> ApiResult<StoredVersion> {
         self.validate()?;
-        let (state, subject, version) = (self.state, &self.subject, self.next_version()?);
+        let state = self.state;
+        let subject = &self.subject;
+        let version = self.next_version()?;
         if matches!(requested, Some(Version::Number(requested)) if requested != version) {
             return Err(Code::InvalidSchema.with(format!("the next version of '{subject}' is {version}; other versions need IMPORT mode")));
         }
@@ -156,7 +162,8 @@ impl<'a> Candidate<'a> {
         }
         let reasons = self.incompatibilities(&state.versions(subject, false))?;
         if !reasons.is_empty() {
-            let (level, reasons) = (self.config[settings::LEVEL].as_str().unwrap_or_default(), reasons.join("; "));
+            let level = self.config[settings::LEVEL].as_str().unwrap_or_default();
+            let reasons = reasons.join("; ");
             return Err(Code::Incompatible.with(format!("the schema is incompatible with subject '{subject}' at level {level}: {reasons}")));
         }
         if requested.is_some() || metadata::version(&self.definition.metadata).is_some() {
@@ -171,7 +178,8 @@ impl<'a> Candidate<'a> {
     /// Builds a version with a chosen id, without validating it or checking compatibility.
     pub fn import(mut self, id: i32, requested: Option<Version>) -> ApiResult<StoredVersion> {
         self.parsed()?;
-        let (state, version) = (self.state, if let Some(Version::Number(number)) = requested { number } else { self.next_version()? });
+        let state = self.state;
+        let version = if let Some(Version::Number(number)) = requested { number } else { self.next_version()? };
         let holder = state.with_id(id).find(|stored| stored.context() == self.context());
         if let Some(other) = holder.filter(|stored| !self.is_identical(stored)) {
             return Err(Code::NotPermitted.with(format!("id {id} belongs to a different schema in {}", self.request.describe(other))));
@@ -202,7 +210,8 @@ impl<'a> Candidate<'a> {
     }
 
     fn has_same_schema(&self, stored: &StoredVersion) -> bool {
-        let (ours, theirs) = (&self.definition.text, &stored.definition.text);
+        let ours = &self.definition.text;
+        let theirs = &stored.definition.text;
         ours.schema_type == theirs.schema_type
             && ours.references.len() == theirs.references.len()
             && BTreeSet::from_iter(&ours.references) == BTreeSet::from_iter(&theirs.references)
@@ -210,7 +219,8 @@ impl<'a> Candidate<'a> {
     }
 
     fn has_same_definition(&self, stored: &StoredVersion) -> bool {
-        let (ours, theirs) = (&self.definition, &stored.definition);
+        let ours = &self.definition;
+        let theirs = &stored.definition;
         self.has_same_schema(stored)
             && metadata::version(&ours.metadata) == metadata::version(&theirs.metadata)
             && metadata::are_equal(&ours.metadata, &theirs.metadata)
@@ -222,7 +232,8 @@ impl<'a> Candidate<'a> {
     }
 
     fn reserved_field_conflicts(&self, previous: &[&StoredVersion]) -> ApiResult<Vec<String>> {
-        let (parsed, reserved) = (self.parsed()?, metadata::reserved_fields(&self.definition.metadata));
+        let parsed = self.parsed()?;
+        let reserved = metadata::reserved_fields(&self.definition.metadata);
         let before = previous.last().map(|stored| metadata::reserved_fields(&stored.definition.metadata)).unwrap_or_default();
         let released = before.difference(&reserved).map(|name| format!("the new schema's metadata no longer reserves field '{name}'"));
         let used = reserved.iter().filter(|name| parsed.has_field(name)).map(|name| format!("the new schema has reserved field '{name}'"));

@@ -13,8 +13,10 @@ const ALREADY_DELETED: &str = "is already soft-deleted; add ?permanent=true to r
 const NOT_DELETED: &str = "must be soft-deleted before it is deleted permanently";
 
 pub fn subject(state: &State, request: &Request) -> ApiResult<Reply> {
-    let (subject, permanent) = (request.subject(state), request.flag("permanent"));
-    let (all, live) = (state.subject(&subject, true)?, state.versions(&subject, false));
+    let subject = request.subject(state);
+    let permanent = request.flag("permanent");
+    let all = state.subject(&subject, true)?;
+    let live = state.versions(&subject, false);
     let targets = match (permanent, live.is_empty()) {
         (true, true) => all,
         (false, false) => live,
@@ -25,7 +27,9 @@ pub fn subject(state: &State, request: &Request) -> ApiResult<Reply> {
 }
 
 pub fn version(state: &State, request: &Request) -> ApiResult<Reply> {
-    let (subject, version, permanent) = (request.subject(state), request.version()?, request.flag("permanent"));
+    let subject = request.subject(state);
+    let version = request.version()?;
+    let permanent = request.flag("permanent");
     let target = state.version(&subject, version, permanent || version != Version::Latest)?;
     let name = format!("version {} of subject '{subject}'", target.version);
     match (permanent, target.deleted) {

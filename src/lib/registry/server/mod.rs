@@ -107,7 +107,8 @@ impl RegistryServer {
     /// Waits for the brokers, creates the topic if it is missing and reads it to its end.
     pub fn load(config: RegistryServerConfig) -> BoxFuture<'static, Result<RegistryServer, RegistryStartError>> {
         Box::pin(async move {
-            let (started, mut has_warned) = (Instant::now(), false);
+            let started = Instant::now();
+            let mut has_warned = false;
             let may_pass = |error: &ClientError| error.is_retriable() || error.code() == Some(ErrorCode::InvalidReplicationFactor);
             let (store, end) = loop {
                 match open(&config).await {
@@ -120,7 +121,8 @@ impl RegistryServer {
                     opened => break opened?,
                 }
             };
-            let (store, mut reader) = (Arc::new(store), JoinSet::new());
+            let store = Arc::new(store);
+            let mut reader = JoinSet::new();
             reader.spawn(Arc::clone(&store).follow().boxed());
             store.reach(end).await.map_err(|error| RegistryStartError::Topic(error.message))?;
             log_warnings(&config, &store).await;
@@ -141,7 +143,8 @@ impl RegistryServer {
 }
 
 async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), RegistryStartError> {
-    let (client, name) = (Client::connect_with(store_config(config.client.clone()), &config.options).await?, &config.topic);
+    let client = Client::connect_with(store_config(config.client.clone()), &config.options).await?;
+    let name = &config.topic;
     let topic = match client.refresh_topic(name, false).await {
         Err(ClientError::UnknownTopic { .. }) if config.read_only => {
             return Err(RegistryStartError::Topic(format!("topic '{name}' does not exist, and a read-only registry does not create it")));
@@ -208,11 +211,18 @@ async fn create_topic(client: &Client, config: &RegistryServerConfig) -> Result<
 /// Overrides the properties on which the write protocol depends. A profile may have set them for other purposes.
 fn store_config(mut config: ClientConfig) -> ClientConfig {
     let defaults = ClientConfig::default();
-    (config.producer, config.consumer, config.allow_auto_create) = (defaults.producer, defaults.consumer, false);
-    (config.producer.acks, config.producer.idempotence, config.producer.linger) = (Acks::All, true, Some(Duration::ZERO));
-    (config.consumer.isolation, config.consumer.offset_reset) = (Isolation::ReadCommitted, OffsetReset::None);
-    (config.api_timeout, config.leader_timeout) = (config.api_timeout.min(CALL_TIMEOUT), CALL_TIMEOUT);
-    (config.request_timeout, config.producer.delivery_timeout) = (CALL_TIMEOUT / 2, CALL_TIMEOUT);
+    config.producer = defaults.producer;
+    config.consumer = defaults.consumer;
+    config.allow_auto_create = false;
+    config.producer.acks = Acks::All;
+    config.producer.idempotence = true;
+    config.producer.linger = Some(Duration::ZERO);
+    config.consumer.isolation = Isolation::ReadCommitted;
+    config.consumer.offset_reset = OffsetReset::None;
+    config.api_timeout = config.api_timeout.min(CALL_TIMEOUT);
+    config.leader_timeout = CALL_TIMEOUT;
+    config.request_timeout = CALL_TIMEOUT / 2;
+    config.producer.delivery_timeout = CALL_TIMEOUT;
     config.retry_backoff = Duration::from_millis(10);
     config
 }

@@ -58,7 +58,9 @@ impl Permissions {
         }
         let unavailable = |error: ClientError| Code::Store.with(format!("cannot check the ACLs: {error}"));
         let (client, _permit) = authenticator.connect_as(&self.caller).await?;
-        let (admin, mut topics, mut grants) = (client.admin(), Vec::new(), Grants::new());
+        let admin = client.admin();
+        let mut topics = Vec::new();
+        let mut grants = Grants::new();
         for resource in missing {
             match resource {
                 Resource::Cluster => _ = grants.insert(resource, admin.cluster_operations().await.map_err(unavailable)?),

@@ -20,7 +20,8 @@ pub fn contexts(state: &State, request: &Request) -> ApiResult<Reply> {
 }
 
 pub fn subjects(state: &State, request: &Request) -> ApiResult<Reply> {
-    let (mut is_deleted, is_selected) = (BTreeMap::new(), subject_filter(request));
+    let mut is_deleted = BTreeMap::new();
+    let is_selected = subject_filter(request);
     for stored in state.all().filter(|stored| is_selected(&stored.subject)) {
         *is_deleted.entry(stored.subject.as_str()).or_insert(true) &= stored.deleted;
     }
@@ -28,7 +29,8 @@ pub fn subjects(state: &State, request: &Request) -> ApiResult<Reply> {
 }
 
 pub fn schemas(state: &State, request: &Request) -> ApiResult<Reply> {
-    let (mut aliases, is_selected) = (BTreeMap::<String, Vec<&str>>::new(), subject_filter(request));
+    let mut aliases = BTreeMap::<String, Vec<&str>>::new();
+    let is_selected = subject_filter(request);
     for (alias, _) in state.configs().filter(|(scope, _)| request.flag("aliases") && is_selected(scope)) {
         if let Some(target) = state.alias_target(alias).filter(|target| request.may_read(target)) {
             aliases.entry(target).or_default().push(alias);
@@ -51,7 +53,8 @@ pub fn schemas(state: &State, request: &Request) -> ApiResult<Reply> {
 }
 
 pub fn versions(state: &State, request: &Request) -> ApiResult<Reply> {
-    let (versions, negates) = (state.subject(&request.subject(state), is_listed(request, true))?, request.flag("deletedAsNegative"));
+    let versions = state.subject(&request.subject(state), is_listed(request, true))?;
+    let negates = request.flag("deletedAsNegative");
     let listed = versions.iter().filter(|stored| is_listed(request, stored.deleted));
     request.page(listed.map(|stored| if negates && stored.deleted { stored.version.saturating_neg() } else { stored.version }))
 }
@@ -140,7 +143,8 @@ fn select<'a>(state: &'a State, request: &Request) -> ApiResult<&'a StoredVersio
     } else if let Some(id) = request.path.get("id") {
         (id, id.parse().map(|id| holders_of_id(state, id, &subject)).unwrap_or_default())
     } else {
-        let (version, deleted) = (request.version()?, request.flag("deleted"));
+        let version = request.version()?;
+        let deleted = request.flag("deleted");
         // The latest version is a soft-deleted one only if all are.
         let find = |subject: &str| state.version(subject, version, false).or_else(|_| state.version(subject, version, deleted));
         let found = state.search_contexts(&subject, &find)?;

@@ -139,7 +139,8 @@ impl Request {
 
     /// Responds with the part of `items` that `offset` and `limit` select. A negative limit is no limit.
     pub fn page(&self, items: impl IntoIterator<Item: Into<Value>>) -> ApiResult<Reply> {
-        let (offset, limit) = (self.count("offset")?.unwrap_or(0), self.count("limit")?.filter(|limit| *limit > 0));
+        let offset = self.count("offset")?.unwrap_or(0);
+        let limit = self.count("limit")?.filter(|limit| *limit > 0);
         Reply::json(items.into_iter().skip(offset).take(limit.unwrap_or(usize::MAX)).collect::<Value>())
     }
 

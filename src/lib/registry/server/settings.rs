@@ -51,7 +51,8 @@ pub fn get_mode(state: &State, request: &Request) -> ApiResult<Reply> {
 pub fn put_config(state: &State, request: &Request) -> ApiResult<Reply> {
     let scope = request.scope();
     check_writable(state, &scope)?;
-    let (mut config, mut accepted) = (json!({}), json!({}));
+    let mut config = json!({});
+    let mut accepted = json!({});
     copy_fields(state.setting(Setting::Config, &scope), &mut config);
     // Some clients use one type for requests and responses, so they send the level under both of its names.
     for (field, value) in request.body.as_object().into_iter().flatten().filter(|(field, value)| *field != LEVEL || !value.is_null()) {
@@ -81,7 +82,8 @@ pub fn ignored_configs(state: &State) -> Vec<String> {
 }
 
 pub fn put_mode(state: &State, request: &Request) -> ApiResult<Reply> {
-    let (scope, mode) = (request.scope(), one_of(&request.body["mode"], &MODES, Code::InvalidMode)?);
+    let scope = request.scope();
+    let mode = one_of(&request.body["mode"], &MODES, Code::InvalidMode)?;
     if mode == "IMPORT" {
         // An import chooses ids, which all subjects of the context share.
         request.require(AclOperation::Alter, "")?;

@@ -56,7 +56,8 @@ impl Store {
 
     /// Authorizes a request and runs its handler, on the state as it is.
     pub async fn run(&self, handler: Handler, request: &Arc<Request>) -> ApiResult<Reply> {
-        let (state, request) = (Arc::clone(&self.state).read_owned().await, Arc::clone(request));
+        let state = Arc::clone(&self.state).read_owned().await;
+        let request = Arc::clone(request);
         let run = move || request.authorize(&state).and_then(|()| handler(&state, &request));
         tokio::task::spawn_blocking(run).await.map_err(|error| Code::Internal.with(error.to_string()))?
     }

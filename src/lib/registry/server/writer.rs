@@ -84,7 +84,8 @@ impl Writer {
 impl PendingWrite<'_> {
     /// A failed attempt drops its producer. The next producer, or the transaction timeout, aborts what it left open.
     async fn attempt(&mut self, producer: Option<Producer>) -> Result<(Producer, ApiResult<Reply>), AttemptError> {
-        let (store, name) = (self.store, &self.store.tp.topic);
+        let store = self.store;
+        let name = &self.store.tp.topic;
         let producer = match producer {
             Some(producer) => producer,
             None => Producer::transactional(&store.client, &format!("klog-registry-{name}"), |_| ()).await?,
@@ -131,7 +132,8 @@ impl PendingWrite<'_> {
 async fn send(topic: &mut TopicWriter, key: &[u8], record: Option<&Record>) -> Result<Offset, AttemptError> {
     let value = record.and_then(|record| record.value.as_ref()).map(Value::to_string);
     let header = record.and_then(|record| Some(Header { key: FINGERPRINT_HEADER, value: Some(record.fingerprint.as_ref()?.as_bytes()) }));
-    let (value, headers) = (value.as_deref().map(str::as_bytes), header.as_slice());
+    let value = value.as_deref().map(str::as_bytes);
+    let headers = header.as_slice();
     let (_, stored) = topic.send(&NewRecord { key: Some(key), value, headers, timestamp: None, partition: PartitionIndex::new(0) }).await?;
     stored.base_offset.ok_or(AttemptError::Retry(None))
 }

@@ -46,7 +46,8 @@ fn object(json: &mut Json, enclosing: &str, order: PropertyOrder) {
         _ => &["type", CUSTOM],
     };
     let name = text("name").filter(|_| keys.contains(&"name")).map(|name| split_name(name, text("namespace").unwrap_or(enclosing)));
-    let (namespace, simple) = (name.map_or(enclosing, |name| name.0).to_owned(), name.map(|name| name.1.to_owned()));
+    let namespace = name.map_or(enclosing, |name| name.0).to_owned();
+    let simple = name.map(|name| name.1.to_owned());
     let Json::Object(members) = json else { return };
     if let Some(simple) = simple {
         members.retain(|(key, _)| key != "namespace");

@@ -26,10 +26,12 @@ impl Checker<'_> {
         if let ControlFlow::Break(known) = self.comparison.enter((reader_id, writer_id)) {
             return known;
         }
-        let (reader, writer) = (self.reader.get(reader_id), self.writer.get(writer_id));
+        let reader = self.reader.get(reader_id);
+        let writer = self.writer.get(writer_id);
         let mut reasons = Reasons::default();
         if self.names_match(reader, writer) == Some(false) {
-            let (new, old) = (excerpt(reader.label()), excerpt(writer.label()));
+            let new = excerpt(reader.label());
+            let old = excerpt(writer.label());
             reasons.add("NAME_MISMATCH", "/name", format_args!("the reader's type '{new}' has no alias for the writer's name '{old}'"));
         }
         match (reader, writer) {
@@ -56,7 +58,8 @@ impl Checker<'_> {
             | (Type::Double, Type::Double)
             | (Type::Bytes(_) | Type::String, Type::Bytes(_) | Type::String) => (),
             _ => {
-                let (reader, writer) = (self.reader.describe(reader), self.writer.describe(writer));
+                let reader = self.reader.describe(reader);
+                let writer = self.writer.describe(writer);
                 reasons.add("TYPE_MISMATCH", "", format_args!("the reader's {reader} cannot read the writer's {writer}"));
             }
         }
@@ -103,7 +106,8 @@ impl Checker<'_> {
             if !self.comparison.spend(1 + field.aliases.len()) {
                 return;
             }
-            let (name, path) = (&field.name, format_args!("/fields/{at}"));
+            let name = &field.name;
+            let path = format_args!("/fields/{at}");
             let mut sources = field.aliases.iter().chain([name]).filter_map(|name| writer.by_name.get(name));
             match sources.next() {
                 Some(first) if sources.any(|other| other != first) => {

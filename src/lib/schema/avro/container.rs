@@ -131,7 +131,8 @@ struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
     fn header(&mut self) -> Result<Header, ParseError> {
-        let (mut schema, mut codec) = (&b""[..], &b"null"[..]);
+        let mut schema = &b""[..];
+        let mut codec = &b"null"[..];
         loop {
             let count = self.long()?;
             if count == 0 {
@@ -215,7 +216,8 @@ impl Codec {
                 if snap::raw::decompress_len(compressed)? > BLOCK_BYTES_MAX {
                     return Err(io::Error::other(too_large()));
                 }
-                let (data, mut crc) = (snap::raw::Decoder::new().decompress_vec(compressed)?, flate2::Crc::new());
+                let data = snap::raw::Decoder::new().decompress_vec(compressed)?;
+                let mut crc = flate2::Crc::new();
                 crc.update(&data);
                 if crc.sum() == u32::from_be_bytes(*checksum) { Ok(data) } else { Err(io::Error::other("the checksum does not match")) }
             }

@@ -120,7 +120,8 @@ fn convert<const FROM: u32, const TO: u32>(digits: impl Iterator<Item = u8>) -> 
         let mut carry = u32::from(digit);
         for place in &mut converted {
             carry += u32::from(*place) * FROM;
-            (*place, carry) = ((carry % TO) as u8, carry / TO);
+            *place = (carry % TO) as u8;
+            carry = carry / TO;
         }
         while carry > 0 {
             converted.push((carry % TO) as u8);

@@ -60,7 +60,8 @@ impl Decoder<'_> {
 
     #[inline]
     fn typed(&mut self, avro_type: &Type, depth: usize) -> Result<(), Failure> {
-        let (input, out) = (&mut self.input, &mut *self.out);
+        let input = &mut self.input;
+        let out = &mut *self.out;
         match avro_type {
             Type::Null => out.extend_from_slice(b"null"),
             Type::Boolean => match input.array()? {
@@ -96,7 +97,8 @@ impl Decoder<'_> {
 
     fn array(&mut self, items: TypeId, depth: usize) -> Result<(), Failure> {
         self.out.push(b'[');
-        let (mut left, mut index) = (0, 0);
+        let mut left = 0;
+        let mut index = 0;
         while self.input.next_item(&mut left)? {
             self.value(items, depth).map_err(|error| Failure::Nested(error.in_item(index).into()))?;
             self.out.push(b',');
@@ -122,7 +124,8 @@ impl Decoder<'_> {
 
     fn union(&mut self, union: &Union, depth: usize) -> Result<(), Failure> {
         let branch = self.input.choice(&union.branches)?;
-        let (branch_type, start) = (self.schema.get(branch.type_id), self.out.len());
+        let branch_type = self.schema.get(branch.type_id);
+        let start = self.out.len();
         self.value(branch.type_id, depth).map_err(Failure::Nested)?;
         if branch.is_ambiguous || is_misleading(union, branch_type, &self.out[start..]) {
             let value_len = self.out.len() - start;
@@ -232,7 +235,8 @@ impl<'a> Input<'a> {
 
     #[inline]
     fn long(&mut self) -> Result<i64, Failure> {
-        let (mut zigzag, mut shift) = (0, 0);
+        let mut zigzag = 0;
+        let mut shift = 0;
         loop {
             let [byte] = self.array()?;
             if shift == 63 && byte > 1 {

@@ -46,7 +46,8 @@ impl Defaults<'_> {
         if self.steps > STEPS_MAX || depth > DEPTH_MAX {
             return false;
         }
-        let (schema, depth) = (self.schema, depth + 1);
+        let schema = self.schema;
+        let depth = depth + 1;
         match (schema.get(id), value) {
             (Type::Null, Json::Null)
             | (Type::Boolean, Json::Bool(_))

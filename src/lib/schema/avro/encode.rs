@@ -161,7 +161,8 @@ impl Encoder<'_> {
         let Some((_, Type::Record(first, _))) = types.next() else { return Ok(()) };
         for (at, other) in types.filter(|(_, other)| matches!(other, Type::Record(..))) {
             if self.branch(union, at, json, source, depth)?.is_ok() {
-                let (first, other) = (excerpt(&first.full), excerpt(other.label()));
+                let first = excerpt(&first.full);
+                let other = excerpt(other.label());
                 let expected = format!("a union wrapper such as {{\"{first}\": ...}}");
                 return Err(DataError::new(expected, format!("an object that matches both {first} and {other}")));
             }

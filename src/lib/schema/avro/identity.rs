@@ -16,7 +16,8 @@ type Attributes<'a> = BTreeMap<&'a str, String>;
 
 /// Lists the types in the order in which they are reached from the root, so it does not matter which document defines them.
 pub(super) fn of(schema: &AvroSchema) -> String {
-    let (mut reached, mut positions) = (vec![schema.root], HashMap::from([(schema.root, 0)]));
+    let mut reached = vec![schema.root];
+    let mut positions = HashMap::from([(schema.root, 0)]);
     let mut lines = Vec::new();
     while let Some(&id) = reached.get(lines.len()) {
         let mut position = |child: TypeId| {

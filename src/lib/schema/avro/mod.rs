@@ -46,7 +46,8 @@ impl AvroSchema {
         let text = without_comments(text);
         let json = Json::parse_schema(&text)?;
         let root = parser.document(&json, origin)?;
-        let (stored, normalized) = (canonical::text(json.clone(), PropertyOrder::AsWritten), canonical::text(json, PropertyOrder::Sorted));
+        let stored = canonical::text(json.clone(), PropertyOrder::AsWritten);
+        let normalized = canonical::text(json, PropertyOrder::Sorted);
         Ok(AvroSchema { types: parser.types, attributes: parser.attributes, root, stored, normalized })
     }
 

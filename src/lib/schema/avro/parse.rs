@@ -35,7 +35,8 @@ impl Parser {
 
     /// Adds a document, which may use the named types of those before it, and returns its top-level type.
     pub fn document(&mut self, json: &Json, origin: Origin) -> Result<TypeId> {
-        (self.document_start, self.origin) = (self.types.len(), origin);
+        self.document_start = self.types.len();
+        self.origin = origin;
         self.schema(json, "")
     }
 
@@ -178,7 +179,8 @@ pub(super) fn primitive(name: &str, json: &Json) -> Option<Type> {
 /// A type with an unknown or invalid logical type holds plain bytes, as the specification requires.
 fn binary(json: &Json, size: Option<usize>) -> Binary {
     let decimal = || {
-        let (precision, scale) = (digits_count(json.get("precision")?)?, json.get("scale").map_or(Some(0), digits_count)?);
+        let precision = digits_count(json.get("precision")?)?;
+        let scale = json.get("scale").map_or(Some(0), digits_count)?;
         let digits_max = size.map_or(DIGITS_MAX, |size| ((8.0 * size as f64 - 1.0) * std::f64::consts::LOG10_2) as usize);
         ((1..=digits_max.min(DIGITS_MAX)).contains(&precision) && scale <= precision).then_some(Binary::Decimal { precision, scale })
     };

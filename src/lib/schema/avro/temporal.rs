@@ -143,7 +143,8 @@ impl Temporal {
 fn write_part(separator: u8, mut value: i64, width: usize, out: &mut Vec<u8>) {
     let mut text = [separator; 10];
     for digit in text[1..=width].iter_mut().rev() {
-        (*digit, value) = (b'0' + (value % 10) as u8, value / 10);
+        *digit = b'0' + (value % 10) as u8;
+        value = value / 10;
     }
     out.extend_from_slice(&text[..=width]);
 }

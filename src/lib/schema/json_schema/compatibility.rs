@@ -113,7 +113,8 @@ impl Slot {
 
 pub(super) fn check(policy: CompatibilityPolicy, reader: &Graph, writer: &Graph) -> Vec<Incompatibility> {
     let mut shapes = Shapes::new();
-    let (reader, writer) = (shapes.add(reader), shapes.add(writer));
+    let reader = shapes.add(reader);
+    let writer = shapes.add(writer);
     let mut checker = Checker { policy, shapes: &shapes, comparison: Comparison::default(), patterns: HashMap::new() };
     let reasons = checker.compare(reader, writer);
     checker.comparison.finish("#", reasons)
@@ -160,7 +161,8 @@ impl<'a> Checker<'a> {
                 Reasons::default()
             }
             (reader, writer) => {
-                let (reader, writer) = (excerpt(reader.name()), excerpt(writer.name()));
+                let reader = excerpt(reader.name());
+                let writer = excerpt(writer.name());
                 Reasons::one("TYPE_CHANGED", format_args!("the reader's {reader} does not accept the writer's {writer}"))
             }
         };
@@ -232,10 +234,12 @@ impl<'a> Checker<'a> {
                 true => &REQUIRED_PROPERTIES,
                 false => &PROPERTIES,
             };
-            let (reader, writer) = (self.property(reader, name), self.property(writer, name));
+            let reader = self.property(reader, name);
+            let writer = self.property(writer, name);
             reasons.nest(format_args!("/properties/{}", excerpt(name)), self.slots(model, reader, writer));
         }
-        let (reader, writer) = (Slot::additional(reader, &PROPERTIES), Slot::additional(writer, &PROPERTIES));
+        let reader = Slot::additional(reader, &PROPERTIES);
+        let writer = Slot::additional(writer, &PROPERTIES);
         reasons.nest("/additionalProperties", self.slots(&PROPERTIES, reader, writer));
     }
 
@@ -264,10 +268,13 @@ impl<'a> Checker<'a> {
             (Some(_), None) => reasons.add("SCHEMA_ADDED", "/items", "the reader has a schema for all items and the writer has none"),
             (None, _) => (),
         }
-        let (reader_rest, writer_rest) = (Slot::additional(reader, &ITEMS), Slot::additional(writer, &ITEMS));
-        let (mut readers, mut writers) = (reader.children("prefixItems"), writer.children("prefixItems"));
+        let reader_rest = Slot::additional(reader, &ITEMS);
+        let writer_rest = Slot::additional(writer, &ITEMS);
+        let mut readers = reader.children("prefixItems");
+        let mut writers = writer.children("prefixItems");
         for at in 0_usize.. {
-            let (reader, writer) = (readers.next().map_or(reader_rest, Slot::declared), writers.next().map_or(writer_rest, Slot::declared));
+            let reader = readers.next().map_or(reader_rest, Slot::declared);
+            let writer = writers.next().map_or(writer_rest, Slot::declared);
             let inner = self.slots(&ITEMS, reader, writer);
             if !reader.is_declared && !writer.is_declared {
                 return reasons.nest("/additionalItems", inner);
@@ -329,7 +336,8 @@ impl<'a> Checker<'a> {
 fn constraints(type_name: &str, reader: &Value, writer: &Value) -> Reasons {
     let mut reasons = Reasons::default();
     for (_, keyword, is_relaxed, added, tightened) in CONSTRAINTS.into_iter().filter(|constraint| constraint.0 == type_name) {
-        let (new, old) = (&reader[keyword], &writer[keyword]);
+        let new = &reader[keyword];
+        let old = &writer[keyword];
         if matches!(new, Value::Null | Value::Bool(false)) || new == old || is_relaxed(new, old) {
             continue;
         }

@@ -114,7 +114,9 @@ impl Graph {
         // Nodes are numbered as they are found, and built in the same order.
         let mut ids = HashMap::from([(std::ptr::from_ref(root.0), ROOT)]);
         let mut queue = VecDeque::from([(root.0, Ok(root.1), root.2)]);
-        let (mut nodes, mut copied_bytes, is_new) = (Vec::new(), 0, documents.origin == Origin::New);
+        let mut nodes = Vec::new();
+        let mut copied_bytes = 0;
+        let is_new = documents.origin == Origin::New;
         while let Some((schema, resolver, draft)) = queue.pop_front() {
             let resolver = resolver.map_err(unresolved)?;
             let mut id_of = |value, resolver, draft| {

@@ -39,7 +39,8 @@ pub(super) fn compiles(pattern: &str) -> bool {
 
 /// Returns `None` for an unterminated class or escape. Other errors are left for [`compiles`] to find.
 pub(super) fn translate(pattern: &str) -> Option<String> {
-    let (mut rest, mut out) = (Rest(pattern), String::new());
+    let mut rest = Rest(pattern);
+    let mut out = String::new();
     while let Some(next) = rest.next_char() {
         match next {
             '\\' => out += &rest.escape()?,
@@ -84,8 +85,11 @@ impl Rest<'_> {
     /// Translates what follows `[`. Nested classes become alternatives, and intersections become lookaheads.
     fn class(&mut self, depth: usize) -> Option<String> {
         let negation = if self.skip("^") { "^" } else { "" };
-        let (mut lookaheads, mut atoms, mut alternatives) = (String::new(), String::new(), Vec::new());
-        let (mut is_first, mut follows_set) = (true, false);
+        let mut lookaheads = String::new();
+        let mut atoms = String::new();
+        let mut alternatives = Vec::new();
+        let mut is_first = true;
+        let mut follows_set = false;
         loop {
             let item = match self.next_char()? {
                 ']' if !is_first => break,

@@ -102,13 +102,15 @@ impl Checker {
     fn oneofs(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
         let written_oneofs = writer.oneofs().map(|oneof| (oneof.name().to_owned(), oneof)).collect_map();
         for oneof in reader.oneofs().filter(|oneof| !oneof.is_synthetic()) {
-            let (name, path) = (oneof.name(), format!("{}/{}", path_of(reader), oneof.name()));
+            let name = oneof.name();
+            let path = format!("{}/{}", path_of(reader), oneof.name());
             let numbers: BTreeSet<_> = oneof.fields().map(|field| field.number()).collect();
             let (moved, stayed): (Vec<_>, Vec<_>) =
                 numbers.iter().filter_map(|number| writer.get_field(*number)).partition(|field| declared_oneof(field).is_none());
             if let ([first, second, ..], _) | ([first], [second, ..]) = (&moved[..], &stayed[..]) {
                 let kind = if moved.len() > 1 { "MULTIPLE_FIELDS_MOVED_TO_ONEOF" } else { "FIELD_MOVED_TO_EXISTING_ONEOF" };
-                let (first, second) = (first.name(), second.name());
+                let first = first.name();
+                let second = second.name();
                 self.report(
                     kind,
                     &path,

@@ -53,7 +53,8 @@ struct Decoder<'a> {
 impl<'a> Decoder<'a> {
     /// Writes the message that results from merging `parts`.
     fn message(&mut self, message: &MessageType, parts: Span, depth: usize) -> Result<(), DataError> {
-        let (all, depth) = (self.scan(message, parts)?, deeper(depth)?);
+        let all = self.scan(message, parts)?;
+        let depth = deeper(depth)?;
         let last = self.stack[all.clone()].last().map(|last| last.field);
         match if last == Some(UNKNOWN) { JsonForm::Object } else { message.form } {
             JsonForm::Unwrapped | JsonForm::Value => self.field(&message.fields[last.unwrap_or(0)], all.clone(), depth)?,
@@ -70,11 +71,13 @@ impl<'a> Decoder<'a> {
 
     /// Pushes the occurrences in `parts`, sorted by field.
     fn scan(&mut self, message: &MessageType, parts: Span) -> Result<Span, DataError> {
-        let (start, mut oneofs_count) = (self.stack.len(), 0);
+        let start = self.stack.len();
+        let mut oneofs_count = 0;
         for part in parts {
             let mut input = self.stack[part].bytes;
             while !input.is_empty() {
-                let (before, invalid) = (input, || DataError::new(format!("a field of {}", message.name), TRUNCATED));
+                let before = input;
+                let invalid = || DataError::new(format!("a field of {}", message.name), TRUNCATED);
                 let (number, wire_type) = decode_key(&mut input).map_err(|_| invalid())?;
                 let value = read(&mut input, number, wire_type);
                 let Ok(position) = message.fields.binary_search_by_key(&number, |field| field.number) else {
@@ -209,7 +212,8 @@ impl<'a> Decoder<'a> {
     fn map(&mut self, entry: &MessageType, occurrences: Span, depth: usize) -> Result<(), DataError> {
         self.out.push(b'{');
         for at in occurrences {
-            let (all, start) = (self.scan(entry, at..at + 1)?, self.out.len());
+            let all = self.scan(entry, at..at + 1)?;
+            let start = self.out.len();
             self.value(&entry.fields[0], self.find(&all, 0), depth)?;
             if entry.fields[0].kind != Kind::String {
                 self.out.insert(start, b'"');
@@ -227,7 +231,8 @@ impl<'a> Decoder<'a> {
     }
 
     fn any(&mut self, any: &MessageType, all: &Span, depth: usize) -> Result<(), DataError> {
-        let (url, content) = (self.last(self.find(all, 0)), self.find(all, 1).next_back().map_or(0..0, |last| last..last + 1));
+        let url = self.last(self.find(all, 0));
+        let content = self.find(all, 1).next_back().map_or(0..0, |last| last..last + 1);
         self.key(TYPE_URL);
         write_value(&any.fields[0], url, self.out)?;
         self.out.push(b',');
@@ -283,7 +288,8 @@ fn read<'a>(input: &mut &'a [u8], number: u32, wire_type: WireType) -> Option<Oc
 fn write_value(field: &Field, Occurrence { bits, bytes, .. }: Occurrence<'_>, out: &mut Vec<u8>) -> Result<(), DataError> {
     let unzigzag = |bits: u64| (bits >> 1) as i64 ^ -((bits & 1) as i64);
     let non_finite = |number: f64| number.to_string().replace("inf", "Infinity");
-    let (float, double) = (f32::from_bits(bits as u32), f64::from_bits(bits));
+    let float = f32::from_bits(bits as u32);
+    let double = f64::from_bits(bits);
     match &field.kind {
         Kind::Int32 | Kind::Sfixed32 => write_scalar(bits as i32, out),
         Kind::Int64 | Kind::Sfixed64 => write_scalar(bits as i64, out),

@@ -13,7 +13,8 @@ use crate::schema::json::{Json, Member, boolean_cell};
 use crate::schema::{DataError, Scalars};
 
 pub(super) fn encode(types: &Types, indexes: &[usize], json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
-    let (message, json) = (types.at(indexes)?, Json::parse_data(json)?);
+    let message = types.at(indexes)?;
+    let json = Json::parse_data(json)?;
     let mut encoder = Encoder { types, out };
     if scalars == Scalars::Typed || json.members().is_empty() {
         return encoder.message(message, &json, 0);
@@ -79,7 +80,9 @@ impl Encoder<'_> {
         members: &mut dyn Iterator<Item = &'j Member<'j>>,
         depth: usize,
     ) -> Result<(), DataError> {
-        let (mut values, mut oneofs, mut unknown) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let mut values = BTreeMap::new();
+        let mut oneofs = BTreeMap::new();
+        let mut unknown = Vec::new();
         for (name, json) in members {
             if name == UNKNOWN_FIELDS {
                 unknown.extend(unknown_fields(json)?);
@@ -146,7 +149,8 @@ impl Encoder<'_> {
     }
 
     fn map_entry(&mut self, map: &Field, key: &str, value: &Json<'_>, depth: usize) -> Result<(), DataError> {
-        let (entry, content) = (self.types.entry_of(map), self.key(map.number, WireType::LengthDelimited));
+        let entry = self.types.entry_of(map);
+        let content = self.key(map.number, WireType::LengthDelimited);
         let key = key.parse().ok().filter(|_| entry.fields[0].kind == Kind::Bool).map_or(Json::String(key.into()), Json::Bool);
         self.keyed(&entry.fields[0], &key, depth)?;
         self.keyed(&entry.fields[1], value, depth)?;
@@ -157,7 +161,8 @@ impl Encoder<'_> {
     fn any(&mut self, any: &MessageType, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
         let url = json.get(TYPE_URL).unwrap_or(&Json::Null);
         self.field(&any.fields[0], url, depth).map_err(|error| error.in_field(TYPE_URL))?;
-        let (start, content) = (self.out.len(), self.key(2, WireType::LengthDelimited));
+        let start = self.out.len();
+        let content = self.key(2, WireType::LengthDelimited);
         let others: Vec<_> = json.members().iter().filter(|(name, _)| name != TYPE_URL).collect();
         match (url.as_str().and_then(|url| self.types.by_url(url)), &others[..]) {
             (Some(message), _) if message.form == JsonForm::Object => self.members(message, &mut others.iter().copied(), depth)?,

@@ -155,7 +155,8 @@ impl Printer {
         if field.extendee.is_none() && field.json_name() != super::camel_case(field.name()) {
             options.push(format!("json_name = {}", quoted(field.json_name())));
         }
-        let (name, tail) = (field.name(), format!("= {}{}", field.number(), bracketed(&options)));
+        let name = field.name();
+        let tail = format!("= {}{}", field.number(), bracketed(&options));
         let label = label(field, self.syntax).map(|label| format!("{label} ")).unwrap_or_default();
         let is_map = |entry: &MessageDescriptor| {
             entry.is_map_entry() && field.label() == Label::Repeated && entry.name() == super::camel_case(&format!("_{name}_entry"))

@@ -43,7 +43,8 @@ impl Source {
         check_identifiers(file)?;
         check_name(file.package().len() + file.service.iter().map(|service| service.name().len()).max().unwrap_or(0))?;
         file.message_type.iter().try_for_each(|message| check_message(message, file.package().len(), 1))?;
-        let (mut nesting, mut uses_meta) = (0, false);
+        let mut nesting = 0;
+        let mut uses_meta = false;
         for option in option_lists(file).into_iter().flatten() {
             nesting = nesting.max(option.name.len()).max(nesting_of(option.aggregate_value()));
             uses_meta |= option_name(option).starts_with("confluent.") && option_name(option).ends_with("_meta");
@@ -65,7 +66,8 @@ impl Source {
     pub fn add_public_import(&mut self, name: &str) {
         let file = &mut self.descriptor;
         if !file.dependency.iter().any(|import| import == name) {
-            let (dependency, public_dependency) = (vec![name.to_owned()], vec![file.dependency.len() as i32]);
+            let dependency = vec![name.to_owned()];
+            let public_dependency = vec![file.dependency.len() as i32];
             let added = FileDescriptorProto { dependency, public_dependency, ..Default::default() }.encode_to_vec();
             file.merge(&added[..]).expect("the bytes were just encoded");
             self.encoded.iter_mut().for_each(|bytes| bytes.extend(&added));
@@ -81,16 +83,19 @@ impl Source {
 
     /// Allows the use of reserved numbers and names, enum aliases, and a zero value that is not the first of a proto3 enum.
     pub fn relax(&mut self) {
-        let (is_proto3, file) = (self.descriptor.syntax() == "proto3", &mut self.descriptor);
+        let is_proto3 = self.descriptor.syntax() == "proto3";
+        let file = &mut self.descriptor;
         let mut enums: Vec<&mut EnumDescriptorProto> = file.enum_type.iter_mut().collect();
         let mut messages: Vec<&mut DescriptorProto> = file.message_type.iter_mut().collect();
         while let Some(message) = messages.pop() {
-            (message.reserved_range, message.reserved_name) = (Vec::new(), Vec::new());
+            message.reserved_range = Vec::new();
+            message.reserved_name = Vec::new();
             enums.extend(&mut message.enum_type);
             messages.extend(&mut message.nested_type);
         }
         for enumeration in enums {
-            (enumeration.reserved_range, enumeration.reserved_name) = (Vec::new(), Vec::new());
+            enumeration.reserved_range = Vec::new();
+            enumeration.reserved_name = Vec::new();
             enumeration.options = Some(EnumOptions { allow_alias: Some(true), ..EnumOptions::default() });
             enumeration.value.order_by_key(|value| is_proto3 && value.number() != 0);
         }
@@ -169,7 +174,9 @@ fn option_name(option: &UninterpretedOption) -> &str {
 
 /// Returns how deep a value in Protobuf's text format nests.
 fn nesting_of(text: &str) -> usize {
-    let (mut depth, mut deepest, mut closer) = (0usize, 0, None);
+    let mut depth = 0usize;
+    let mut deepest = 0;
+    let mut closer = None;
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
         match (closer, byte) {

@@ -73,7 +73,8 @@ fn first_message(schema: &Schema) -> prost_reflect::MessageDescriptor {
 
 #[test]
 fn conversions_agree_with_the_oracle() {
-    let (all, old) = (parse(ALL_TYPES), parse(PROTO2));
+    let all = parse(ALL_TYPES);
+    let old = parse(PROTO2);
     let proto2 = (&old, r#"{"id":"","line":[{"ratio":2.0},{}],"numbers":[0],"[p.extra]":1}"#);
     for (schema, json) in VALUES.iter().map(|json| (&all, *json)).chain([proto2]) {
         let oracle = DynamicMessage::deserialize(first_message(schema), &mut serde_json::Deserializer::from_str(json)).unwrap();
@@ -96,7 +97,9 @@ fn values_outside_the_standard_mapping_round_trip() {
 
 #[test]
 fn merged_and_damaged_payloads_agree_with_the_oracle() {
-    let (schema, mut rng, mut accepted) = (parse(ALL_TYPES), fastrand::Rng::with_seed(1), 0);
+    let schema = parse(ALL_TYPES);
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut accepted = 0;
     let payloads: Vec<_> = VALUES.iter().chain(&[r#"{"child":{"i32":5}}"#]).map(|json| encode(&schema, json).unwrap()).collect();
     let tree = |json: &str| serde_json::from_str::<serde_json::Value>(json).unwrap();
     for round in 0..2000 {
@@ -118,7 +121,8 @@ fn merged_and_damaged_payloads_agree_with_the_oracle() {
 
 #[test]
 fn mismatches_name_the_field_and_the_type() {
-    let (schema, old) = (parse(ALL_TYPES), parse(PROTO2));
+    let schema = parse(ALL_TYPES);
+    let old = parse(PROTO2);
     for (json, expected) in [
         (r#"{"lists":{"items":[{},{"i32":2147483648}]}}"#, "field lists.items[1].i32: expected int32, found 2147483648"),
         (r#"{"lists":{"by_id":{"x":{}}}}"#, "field lists.by_id.x: expected int64, found \"x\""),
@@ -139,7 +143,8 @@ fn mismatches_name_the_field_and_the_type() {
 
 #[test]
 fn csv_cells_take_the_type_of_their_field() {
-    let (schema, mut out) = (parse(ALL_TYPES), Vec::new());
+    let schema = parse(ALL_TYPES);
+    let mut out = Vec::new();
     let row = br#"{"i32":"","i64":" 1e3","long_name":" 007","color":"-1","json":"[1]","wrapped":"TRUE","price":"0.10"}"#;
     schema.encode(row, Scalars::CsvCells, &mut out).unwrap();
     assert_eq!(
@@ -199,7 +204,8 @@ fn identity_ignores_spelling_only() {
 fn map_entries_count_in_message_indexes_only_if_a_descriptor_had_them() {
     let text = "syntax = 'proto3'; message A {} message B { map<string, A> m = 1; message C {} }";
     let as_protoc = protox::file::File::from_source("b.proto", text).unwrap().file_descriptor_proto().encode_to_vec();
-    let (from_text, from_descriptor) = (parse(text), parse(&parse(&STANDARD.encode(as_protoc)).stored()));
+    let from_text = parse(text);
+    let from_descriptor = parse(&parse(&STANDARD.encode(as_protoc)).stored());
     assert_ne!(from_text.identity(), from_descriptor.identity());
     assert_eq!(from_text.normalized(), from_descriptor.normalized());
     assert_eq!(from_text.incompatibilities(&from_descriptor), []);
@@ -239,7 +245,8 @@ fn invalid_schemas_are_rejected_with_a_reason() {
 fn damaged_descriptors_are_rejected_or_can_be_stored() {
     let text = "syntax = 'proto3'; package p; enum E { Z = 0; }
                 message A { map<int32, E> m = 1; oneof o { A a = 2; } optional E e = 3 [deprecated = true]; reserved 9; message B {} }";
-    let (bytes, mut rng) = (STANDARD.decode(parse(text).serialized().unwrap()).unwrap(), fastrand::Rng::with_seed(2));
+    let bytes = STANDARD.decode(parse(text).serialized().unwrap()).unwrap();
+    let mut rng = fastrand::Rng::with_seed(2);
     for _ in 0..500 {
         let mut bytes = bytes.clone();
         *rng.choice(&mut bytes).unwrap() ^= 1 << rng.u8(..8);

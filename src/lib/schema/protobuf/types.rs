@@ -104,7 +104,8 @@ impl MessageType {
                     prost_reflect::Cardinality::Optional if $field.supports_presence() => Shape::Optional,
                     prost_reflect::Cardinality::Optional => Shape::Implicit,
                 };
-                let (kind, oneof) = ($field.kind(), $field.field_descriptor_proto().oneof_index);
+                let kind = $field.kind();
+                let oneof = $field.field_descriptor_proto().oneof_index;
                 let oneof = oneof.filter(|_| !$field.field_descriptor_proto().proto3_optional());
                 let wire_type = if $field.is_group() { WireType::StartGroup } else { kind.wire_type() };
                 let message = kind.as_message().map(|message| positions[message.full_name()]);

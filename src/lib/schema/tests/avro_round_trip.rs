@@ -120,7 +120,8 @@ fn generate(rng: &mut Rng, names_count: &mut usize, depth: usize) -> (Value, Pay
 
 /// Returns the JSON of a payload and the payload of that JSON, or `None` if the payload is invalid.
 fn round_trip(schema: &Schema, payload: &[u8]) -> Option<(String, Vec<u8>)> {
-    let (mut json, mut encoded) = (Vec::new(), Vec::new());
+    let mut json = Vec::new();
+    let mut encoded = Vec::new();
     schema.decode(payload, &mut json).ok()?;
     let json = String::from_utf8(json).expect("UTF-8");
     assert_eq!(schema.encode(json.as_bytes(), Scalars::Typed, &mut encoded), Ok(()), "{schema:?}\n{json}");

@@ -129,7 +129,8 @@ fn only_given_references_are_resolved() {
 #[test]
 fn a_reader_may_be_wider_than_the_writer_but_not_narrower() {
     let closed = |members: &str| format!("`additionalProperties`:false,{members}");
-    let (object, property) = ("`type`:`object`", "`properties`:{`a`:{`type`:`integer`}}");
+    let object = "`type`:`object`";
+    let property = "`properties`:{`a`:{`type`:`integer`}}";
     // The narrower schema, the wider one, and why the first cannot read the second.
     let rows = [
         ("`type`:`integer`", "`type`:`number`", "TYPE_NARROWED #/"),

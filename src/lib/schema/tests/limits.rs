@@ -30,7 +30,8 @@ fn chained_definitions(count: usize, template: &str, leaf: &str) -> Schema {
 fn deep_documents_work_up_to_a_limit() {
     for (schema_type, depth) in [(SchemaType::Avro, 255), (SchemaType::Json, 126)] {
         let arrays = |depth, core| parse(schema_type, &nested("{`type`:`array`,`items`:", core, "}", depth), &[]);
-        let (schema, value) = (arrays(depth, "{`type`:`null`}").expect("valid"), nested("[", "null", "]", depth));
+        let schema = arrays(depth, "{`type`:`null`}").expect("valid");
+        let value = nested("[", "null", "]", depth);
         assert_eq!(converted(&schema, &value, Scalars::Typed), value);
         assert_eq!(verdict(&schema, &schema), "");
         assert_contains(&converted(&schema, &nested("[", "", "]", 100_000), Scalars::Typed), "expected JSON");
@@ -101,7 +102,8 @@ fn json_schema_expansion_is_limited() {
 
 #[test]
 fn json_schema_copies_of_values_and_locations_are_limited() {
-    let (long, numbers) = ("a".repeat(100_000), json!(vec![0; 50_000]));
+    let long = "a".repeat(100_000);
+    let numbers = json!(vec![0; 50_000]);
     let large = json!({"default": numbers});
     let texts = [
         nested("{`not`:", &large.to_string(), "}", 120),

@@ -24,7 +24,8 @@ impl Simulation {
         self.min_in_sync = 2;
         self.nodes.values_mut().for_each(|node| node.rules.min_in_sync = 2);
         self.txn_producers.iter_mut().for_each(|writer| writer.partitions.push(KEYED_PARTITION));
-        (self.has_stale_replicas, self.expires_tombstones) = (true, true);
+        self.has_stale_replicas = true;
+        self.expires_tombstones = true;
         self.faults_end_at += 1_000;
         self.schedule(FAULTS_FROM_MS - 200, SimEvent::Stale);
         self

@@ -50,7 +50,8 @@ impl Simulation {
     }
 
     fn damage(&mut self) -> Option<()> {
-        let (at, mut random) = (self.random.i32(0..PARTITIONS), self.random.fork());
+        let at = self.random.i32(0..PARTITIONS);
+        let mut random = self.random.fork();
         let replicas = self.partition(at)?.replicas.clone();
         let node = *random.choice(&replicas)?;
         let intact: Vec<BrokerId> = replicas.iter().copied().filter(|id| !self.checks.damaged.contains_key(&(*id, at))).collect();
@@ -61,7 +62,8 @@ impl Simulation {
         let files = files_in(part.log().dir());
         let base_of = |file: &std::path::PathBuf| Some(of_segment(file.file_name()?.to_str()?).filter(|(_, kind)| *kind != "snapshot")?.0);
         let file = random.choice(files.iter().filter(|file| base_of(file).is_some()).collect::<Vec<_>>())?;
-        let (base, active) = (base_of(file)?, part.log().active_base());
+        let base = base_of(file)?;
+        let active = part.log().active_base();
         let end = files.iter().filter_map(base_of).chain([active]).find(|next| *next > base).unwrap_or(part.log().end());
         if end > committed {
             return None;

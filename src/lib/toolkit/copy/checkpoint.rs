@@ -53,7 +53,8 @@ impl CopyCheckpoint {
         let to = TopicName::new(words.next()?).ok()?;
         let target = words.next_if(|word| TopicId::parse(word).is_some()).and_then(TopicId::parse);
         let mut after = |word| words.next_if_eq(&word).and_then(|_| words.next());
-        let (source, end_min) = (after("from").and_then(TopicId::parse), after("to").and_then(|end| Offset::new(end.parse().ok()?)));
+        let source = after("from").and_then(TopicId::parse);
+        let end_min = after("to").and_then(|end| Offset::new(end.parse().ok()?));
         let filter_hash = after("filter").and_then(|hash| u64::from_str_radix(hash, 16).ok());
         Some(CopyCheckpoint { to, target, source, end_min, filter_hash }).filter(|metadata| metadata.to_string() == text)
     }

@@ -15,7 +15,8 @@ pub fn check_checkpoint_group(
     reads: impl Fn(&TopicName) -> bool,
     is_own: impl Fn(&str) -> bool,
 ) -> Result<(), ToolError> {
-    let (admin, groups) = (endpoint.client.admin(), [group.to_owned()]);
+    let admin = endpoint.client.admin();
+    let groups = [group.to_owned()];
     let (described, positions) = endpoint.wait(async {
         tokio::join!(
             timeout(BEST_EFFORT_TIMEOUT, admin.describe_groups(&groups)),

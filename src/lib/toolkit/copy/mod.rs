@@ -314,7 +314,8 @@ impl<'a> Copier<'a> {
         }
         let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
         offsets::warn_discontinuity(self.reporter, fetched, end);
-        let (mut bytes, mut oldest) = (0, None);
+        let mut bytes = 0;
+        let mut oldest = None;
         let flow = fetched.for_each(|record| {
             if end.is_some_and(|end| end <= record.offset) {
                 return ControlFlow::Break(Ok(()));

@@ -187,7 +187,9 @@ pub(super) mod tests {
 
     /// All records of `input`, as if it came in chunks of `chunk` bytes: "key=value" or "value", `~` for null.
     pub fn all(shape: &Framing, input: &[u8], chunk: usize) -> Vec<String> {
-        let (mut seen, mut given, mut records) = (0, 0, Vec::new());
+        let mut seen = 0;
+        let mut given = 0;
+        let mut records = Vec::new();
         let mut parser = RecordParser::new(shape);
         loop {
             let at_end = given == input.len();

@@ -67,7 +67,8 @@ impl JqFilter {
 
     fn evaluate(&self, input: Val) -> Result<Vec<JqResult>, String> {
         let context = Ctx::<JustLut<Val>>::new(&self.0.lut, Vars::new([]));
-        let (mut results, mut bytes_len) = (Vec::new(), 0);
+        let mut results = Vec::new();
+        let mut bytes_len = 0;
         for result in self.0.id.run((context, input)) {
             let value = result.map_err(|exception| match exception.get_err() {
                 Ok(error) => super::text::excerpt(error.to_string().as_bytes()),

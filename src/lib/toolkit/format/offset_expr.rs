@@ -72,7 +72,8 @@ pub fn parse_range(text: &str, now_ms: i64) -> Result<OffsetRange, ToolError> {
     }
     // Times also contain colons, so split at the first colon with a valid expression on both sides.
     for (at, _) in text.match_indices(':') {
-        let (left, right) = (&text[..at], &text[at + 1..]);
+        let left = &text[..at];
+        let right = &text[at + 1..];
         // `@12:30` is a time of day without a date, not a range of epoch milliseconds.
         let is_hour = left.strip_prefix('@').is_some_and(|hour| hour.len() <= HOUR_DIGITS && is_number(hour));
         if is_hour && right.starts_with(|minute: char| minute.is_ascii_digit()) {

@@ -27,7 +27,8 @@ pub fn parse(text: &str, group: &str) -> Result<GroupOffsets, ToolError> {
     // If so, the first column holds groups, whatever its name.
     let starts_with_group = text.lines().filter_map(fields).any(|(first, _)| first.as_deref() == Some(group));
     let mut positions = GroupOffsets::new();
-    let (mut header, mut has_groups) = (None, None);
+    let mut header = None;
+    let mut has_groups = None;
     let mut lines = (1..).zip(text.lines()).skip(title_len.unwrap_or(0));
     while let Some((number, line)) = lines.next() {
         let is_comment = line.trim_start().starts_with('#') && !line.starts_with(group) || number == 1 && line.starts_with("sep=");
@@ -84,7 +85,8 @@ impl Header {
 
     /// Reads the row that starts with `line`. A quoted cell may continue on the `next` lines.
     fn fields<'a>(&self, line: &str, mut next: impl Iterator<Item = &'a str>) -> Option<Fields> {
-        let (mut text, mut row) = (line.to_owned(), csv::ByteRecord::new());
+        let mut text = line.to_owned();
+        let mut row = csv::ByteRecord::new();
         while RowReader::new(text.as_bytes(), true, self.delimiter).read(&mut row).is_none() {
             text = text + "\n" + next.next()?;
         }
@@ -101,7 +103,9 @@ fn fields(line: &str) -> Option<Fields> {
     let line = line.trim_end_matches([',', ';', ' ', '\t']);
     let separator = line.chars().rfind(|sign| [',', ';'].contains(sign)).unwrap_or('\t');
     let mut fields = line.rsplitn(4, separator).map(unquoted);
-    let (offset, partition, topic) = (fields.next()?, fields.next()?, fields.next()?);
+    let offset = fields.next()?;
+    let partition = fields.next()?;
+    let topic = fields.next()?;
     Some((fields.next(), [topic, partition, offset]))
 }
 

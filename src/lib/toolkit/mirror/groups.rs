@@ -97,7 +97,8 @@ impl Mirror<'_> {
             .group_offsets(group, Some(&tps))
             .await
             .with_context(|| format!("cannot fetch offsets of group '{group}' in the target"))?;
-        let (mut offsets, mut before_others) = (Vec::new(), Vec::new());
+        let mut offsets = Vec::new();
+        let mut before_others = Vec::new();
         for (tp, committed) in committed {
             let (Some((at, offset_map)), Some((start, end))) = (checkpoints.get(&tp), ends.of(&tp)) else { continue };
             // Never move a group backwards in the target, unless its offset there is beyond the end.

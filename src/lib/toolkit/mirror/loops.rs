@@ -97,7 +97,8 @@ impl<'a> LoopDetector<'a> {
     fn publish(&self, ends: &BTreeMap<TopicPartition, Offset>, mut own: Lineages) {
         let Some(mut existing) = self.read(self.to, ends) else { return };
         let commits = ends.iter().map(|(tp, end)| {
-            let (mut lineage, source) = (own.remove(tp).unwrap_or_default(), identity(self.from, tp));
+            let mut lineage = own.remove(tp).unwrap_or_default();
+            let source = identity(self.from, tp);
             lineage.extend(existing.remove(tp).into_iter().flatten().filter(|upstream| Some(&upstream.via) != source.as_ref()));
             (tp.clone(), CommittedOffset { metadata: encode(&lineage), ..CommittedOffset::at(*end) })
         });

@@ -397,7 +397,9 @@ impl<'a> Mirror<'a> {
         let mut copier = self.copier(topics, &start_offsets)?;
         let began = Instant::now();
         let mut checkpoints = start_offsets.saved;
-        let (mut synced, mut is_behind, mut rejections) = (BTreeSet::new(), false, BTreeMap::new());
+        let mut synced = BTreeSet::new();
+        let mut is_behind = false;
+        let mut rejections = BTreeMap::new();
         let outcome = loop {
             let outcome = self.copy_until_checkpoint(&mut copier, &mut checkpoints, began, cancellation, &mut on_progress);
             if let (Err(error), Some(select), false) = (&outcome, select, cancellation.is_cancelled())

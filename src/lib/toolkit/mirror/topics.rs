@@ -152,7 +152,8 @@ impl Mirror<'_> {
     /// Returns the target's overrides for configs that the source sets or used to set, or none if the request fails. Unchanged configs must
     /// not be set again, because brokers before 2.3 lack IncrementalAlterConfigs.
     pub(super) async fn current_overrides(&self, topic: &TopicInfo, new: &NewTopic) -> Configs {
-        let (entries, given) = (describe_or_empty(self.to.client, &topic.name).await, self.applied_configs(&topic.name));
+        let entries = describe_or_empty(self.to.client, &topic.name).await;
+        let given = self.applied_configs(&topic.name);
         let mut before = overrides(&entries);
         before.retain(|name, value| new.configs.contains_key(name) || given.get(name) == Some(value));
         self.warn_lower_retention(&topic.name, &entries, |name| new.configs.contains_key(name) || before.contains_key(name)).await;
@@ -177,7 +178,8 @@ impl Mirror<'_> {
         if self.had_records.borrow().get(topic) != Some(&true) || !changes.keys().any(|name| affects_retention(name)) {
             return Ok(());
         }
-        let (sources, targets) = (limits_of(self.from.client, topic).await?, limits_of(self.to.client, topic).await?);
+        let sources = limits_of(self.from.client, topic).await?;
+        let targets = limits_of(self.to.client, topic).await?;
         for (name, target) in &targets {
             let source = match changes.remove(name) {
                 Some(AlterOp::Set(value)) => value,

@@ -49,7 +49,8 @@ impl Providers {
     ///
     /// Fails if a variable cannot be resolved. Kafka keeps the literal text instead, which makes a guessable password.
     pub fn substitute(&self, value: &str) -> Result<String, String> {
-        let (mut whole, mut rest) = (String::new(), value);
+        let mut whole = String::new();
+        let mut rest = value;
         while let Some((before, after)) = rest.split_once("${")
             && let Some((variable, behind)) = after.split_once('}')
         {

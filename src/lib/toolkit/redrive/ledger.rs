@@ -99,7 +99,8 @@ impl Ledger {
     /// Returns `None` if the record is malformed. Ignores one of an earlier topic with the same name.
     fn add_record(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
         let mut parts = str::from_utf8(key).ok()?.split(':');
-        let (topic_id, partition) = (parts.next()?, parts.next()?.parse::<usize>().ok()?);
+        let topic_id = parts.next()?;
+        let partition = parts.next()?.parse::<usize>().ok()?;
         let is_same_topic = topic_id == self.topic_id || topic_id == "-" || self.topic_id == "-";
         let Some(sent) = self.sent.get_mut(partition).filter(|_| is_same_topic) else { return Some(()) };
         for range in str::from_utf8(value).ok()?.split_terminator(',') {

@@ -123,7 +123,8 @@ impl Planner<'_> {
         let record = payload.to_record(recorded_partition(errors, &target.info)?);
         let producer = &self.endpoint.client.config().producer;
         if let Some(reason) = target.rejection(&record, letter.batch.compression, producer) {
-            let (partition, offset) = (tp.partition, letter.offset);
+            let partition = tp.partition;
+            let offset = letter.offset;
             let hint = format!("to send the records around it, use -p {partition} with -o :{offset}, and then with -o {}", offset.next());
             return Err(cannot_redrive(reason).hint(hint));
         }

@@ -113,7 +113,8 @@ impl Redrive {
 
 impl Run<'_> {
     fn send_all(&mut self, on_progress: &mut dyn FnMut(u64), reporter: &dyn Reporter) -> Result<(), ToolError> {
-        let (plan, endpoint) = (self.plan, self.endpoint);
+        let plan = self.plan;
+        let endpoint = self.endpoint;
         endpoint.wait(self.producer.begin())?;
         // Earlier runs are fenced now, but one may have committed since the plan. Only the current leader can acknowledge this empty
         // record, so its offset is past everything that they wrote. A listed end offset could come from a deposed leader.

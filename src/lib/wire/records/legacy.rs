@@ -22,12 +22,14 @@ pub fn is_old_message(mut position: u64, read_at: impl Fn(u64, &mut [u8]) -> io:
         let mut head = [0; HEAD_LEN];
         read_at(position, &mut head)?;
         let [.., l0, l1, l2, l3, c0, c1, c2, c3, 0 | 1] = head else { break };
-        let (length, crc) = (u32::from_be_bytes([l0, l1, l2, l3]) as usize, u32::from_be_bytes([c0, c1, c2, c3]));
+        let length = u32::from_be_bytes([l0, l1, l2, l3]) as usize;
+        let crc = u32::from_be_bytes([c0, c1, c2, c3]);
         let Some(mut left) = length.checked_sub(size_of_val(&crc)).filter(|len| (1..=limits::UNCOMPRESSED_BYTES_MAX).contains(len)) else {
             break;
         };
         position += HEAD_LEN as u64 - 1;
-        let (mut digest, mut chunk) = (Digest::new(CrcAlgorithm::Crc32IsoHdlc), vec![0; left.min(CHUNK_BYTES)]);
+        let mut digest = Digest::new(CrcAlgorithm::Crc32IsoHdlc);
+        let mut chunk = vec![0; left.min(CHUNK_BYTES)];
         while left > 0 {
             chunk.truncate(left);
             if read_at(position, &mut chunk)? < chunk.len() {

@@ -9,7 +9,8 @@ const STORED: u32 = 1 << 31;
 
 /// Decompresses a single frame with the usual header. Returns `None` for anything else, including errors.
 pub(super) fn decompress_usual(bytes: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
-    let (mut rest, mut out) = (bytes.strip_prefix(&HEADER)?, Vec::new());
+    let mut rest = bytes.strip_prefix(&HEADER)?;
+    let mut out = Vec::new();
     out.try_reserve_exact(bytes.len().saturating_mul(4).min(bytes_max).next_multiple_of(BLOCK_BYTES_MAX)).ok()?;
     loop {
         let (length, after) = rest.split_first_chunk()?;
@@ -47,12 +48,14 @@ mod tests {
     fn agrees_with_the_general_decoder() {
         let mut random = fastrand::Rng::with_seed(1);
         for (len, letters) in [(1, 1), (300, 2), (70_000, 1), (70_000, 3), (140_000, 255)] {
-            let (text, mut frame) = ((0..len).map(|_| random.u8(..letters)).collect::<Vec<_>>(), Vec::new());
+            let text = (0..len).map(|_| random.u8(..letters)).collect::<Vec<_>>();
+            let mut frame = Vec::new();
             compress(Compression::Lz4, None, &text, &mut frame);
             assert!(decompress_usual(&frame, len) == Some(text), "{len} bytes");
             assert_eq!(decompress_usual(&frame, len - 1), None);
             for _ in 0..100 {
-                let (mut damaged, mut expected) = (frame.clone(), Vec::new());
+                let mut damaged = frame.clone();
+                let mut expected = Vec::new();
                 damaged[random.usize(..frame.len().min(400))] ^= 1 << random.u8(..8);
                 let Some(out) = decompress_usual(&damaged, 1 << 20) else { continue };
                 lz4_flex::frame::FrameDecoder::new(&damaged[..]).read_to_end(&mut expected).expect("is valid");

@@ -162,7 +162,8 @@ impl<'a> Cursor<'a> {
         self.take(1)?;
         self.varlong()?;
         self.varint()?;
-        let (mut field, mut fields_count) = (0, 2);
+        let mut field = 0;
+        let mut fields_count = 2;
         while field < fields_count {
             let field_len = usize::try_from(self.varint()?).unwrap_or(0);
             if self.take(field_len).is_none() {

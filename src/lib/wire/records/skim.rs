@@ -22,9 +22,11 @@ const NEGATIVE: usize = 1;
 /// See [`DecompressedBatch::skim`](super::DecompressedBatch::skim).
 pub(super) fn skim(bytes: &[u8], records_count: i32) -> Option<Skimmed> {
     let records_count = usize::try_from(records_count).ok().filter(|count| *count > 0)?;
-    let (mut timestamp_delta_min, mut timestamp_delta_max) = (i64::MAX, i64::MIN);
+    let mut timestamp_delta_min = i64::MAX;
+    let mut timestamp_delta_max = i64::MIN;
     // `counts` is the OR of all numbers that must not be negative, and `keys` of all key lengths. Their sign bits are tested at the end.
-    let (mut counts, mut keys) = (0, 0);
+    let mut counts = 0;
+    let mut keys = 0;
     let mut end = 0;
     for index in 0..records_count {
         let mut fields = Fields { bytes, position: end };
@@ -125,7 +127,8 @@ mod tests {
     fn typical_records_take_the_fast_path() {
         let lengths = [(0, 0), (63, 63), (64, 64), (-8192, 8191), (8192, 8192), (-1_000_000, 1_000_000)];
         for specs in [&lengths[..], &vec![(0, 1); 9000]] {
-            let (bytes, count) = (records(specs), i32::try_from(specs.len()).expect("few"));
+            let bytes = records(specs);
+            let count = i32::try_from(specs.len()).expect("few");
             assert_eq!(skim(&bytes, count), Some(read(&bytes, count).expect("sound")));
         }
     }

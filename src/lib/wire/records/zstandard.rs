@@ -57,7 +57,8 @@ pub(super) fn decompress(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, Reco
     }
     let mut input = InBuffer::around(bytes);
     loop {
-        let (read, written) = (input.pos(), out.len());
+        let read = input.pos();
+        let written = out.len();
         if written == out.capacity() {
             out.try_reserve_exact(written.min(bytes_max - written) + 1).map_err(|_| out_of_memory(&out))?;
         }

@@ -315,7 +315,8 @@ fn print_results(rounds: &[Round], acks: &Acknowledgements, stored: &[u64], out:
     stalls.sort_unstable();
     let stall_at = |at: usize| stalls.get(at).copied().unwrap_or(0);
     let last = stalls.len().saturating_sub(1);
-    let (median, longest) = (stall_at(last / 2).midpoint(stall_at(last.div_ceil(2))), stall_at(last));
+    let median = stall_at(last / 2).midpoint(stall_at(last.div_ceil(2)));
+    let longest = stall_at(last);
     if out.json {
         let round = |round: &Round| {
             json!({ "leader": round.leader.get(), "paused_ms": round.stall.as_millis() as u64,

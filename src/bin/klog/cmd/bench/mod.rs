@@ -158,7 +158,8 @@ impl Bench {
         let started = Instant::now();
         let (producer, mut writer, stats) = self.start_producer(started)?;
         let mut progress = out.progress("produced", Some(workload.count), Unit::Records);
-        let (mut pushed, pace_start) = (0, Instant::now());
+        let mut pushed = 0;
+        let pace_start = Instant::now();
         while pushed < workload.count && !self.shutdown.is_requested() {
             let due = workload.due(pace_start, pushed);
             if let Some(due) = due {
@@ -257,14 +258,18 @@ impl Bench {
         }
         let mut progress = out.progress("delivered", Some(workload.count), Unit::Records);
         let mut latencies = histogram()?;
-        let (mut pushed, mut received, mut last_record) = (0, 0, Instant::now());
+        let mut pushed = 0;
+        let mut received = 0;
+        let mut last_record = Instant::now();
         // The id distinguishes this run's records from those of other producers.
-        let (run_id, pace_start) = (fastrand::u64(..).to_be_bytes(), Instant::now());
+        let run_id = fastrand::u64(..).to_be_bytes();
+        let pace_start = Instant::now();
         while received + lock(&stats).failed < workload.count && !self.shutdown.is_requested() {
             let next = |pushed| workload.due(pace_start, pushed).filter(|_| pushed < workload.count);
             let before = pushed;
             for due in (before..).map_while(next).take_while(|due| *due <= Instant::now()).take(BURST_BYTES.div_ceil(workload.size)) {
-                let (mut value, send_time) = (value_at(&payload, workload.size, pushed).to_vec(), send_time(started, Some(due)));
+                let mut value = value_at(&payload, workload.size, pushed).to_vec();
+                let send_time = send_time(started, Some(due));
                 value[..STAMP_BYTES].copy_from_slice([run_id, send_time.to_be_bytes()].as_flattened());
                 self.push((&producer, &mut writer), &value, send_time)?;
                 pushed += 1;
@@ -330,7 +335,8 @@ fn consume(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
         let positions: Vec<_> = tps.into_iter().map(|tp| (tp, Position::Earliest)).collect();
         bench.session.block_on(consumer.assign(&positions))?;
         let mut progress = out.progress("consumed", Some(workload.count.min(u64::try_from(total)?)), Unit::Records);
-        let (mut records, mut bytes) = (0, 0);
+        let mut records = 0;
+        let mut bytes = 0;
         let mut last_record = Instant::now();
         while records < workload.count && !ends.are_reached(&consumer) && !bench.shutdown.is_requested() {
             if let Some(event) = bench.session.block_on(consumer.poll(Duration::from_millis(200)))? {
@@ -403,7 +409,8 @@ struct Measurement {
 impl Measurement {
     fn print(&self, out: Output, verb: &str) -> anyhow::Result<()> {
         let per_second = |amount: f64| if self.seconds > 0.0 { amount / self.seconds } else { 0.0 };
-        let (rate, megabytes) = (per_second(self.records as f64), per_second(self.bytes as f64 / 1e6));
+        let rate = per_second(self.records as f64);
+        let megabytes = per_second(self.bytes as f64 / 1e6);
         let milliseconds = |us: u64| us as f64 / 1000.0;
         let mut latencies = Vec::new();
         if let Some(histogram) = self.latencies.as_ref().filter(|histogram| !histogram.is_empty()) {

@@ -30,7 +30,9 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home, program) = (ctx.out, args.cluster.home(ctx)?, current_exe()?);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
+    let program = current_exe()?;
     let port = match args.port {
         PortChoice::Auto => None,
         PortChoice::From(port) => Some(port),

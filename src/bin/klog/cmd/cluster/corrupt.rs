@@ -47,8 +47,12 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (id, topic, index, from) = (args.node, args.topic.as_str(), args.partition, args.offset.unwrap_or(0));
-    let (out, home) = (ctx.out, args.cluster.home(ctx)?);
+    let id = args.node;
+    let topic = args.topic.as_str();
+    let index = args.partition;
+    let from = args.offset.unwrap_or(0);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
     let state = Cluster::peek(&home)?;
     let data = &state.node(id)?.data;
     let partitions = inspect::partitions(data).with_context(|| data.display().to_string())?;
@@ -68,7 +72,8 @@ fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
             runtime()?.block_on(async { Some(Cluster::open(&home).await.ok()?.request_verification(id, &tp, at).await) });
         }
         if out.json {
-            let (node, partition) = (id.get(), partition.number);
+            let node = id.get();
+            let partition = partition.number;
             out.print_json(
                 &json!({ "node": node, "topic": topic, "partition": partition, "offset": offset, "file": file, "position": position }),
             )?;

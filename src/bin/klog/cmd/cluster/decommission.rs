@@ -40,7 +40,9 @@ pub fn command() -> Subcommand {
 
 fn run(args: DecommissionArgs, ctx: &Context) -> anyhow::Result<()> {
     let DecommissionArgs { node: id, cluster, yes, dry_run } = args;
-    let (out, home, runtime) = (ctx.out, cluster.home(ctx)?, runtime()?);
+    let out = ctx.out;
+    let home = cluster.home(ctx)?;
+    let runtime = runtime()?;
     // Do not take the lock yet, so that other commands need not wait for the prompt.
     let state = Cluster::peek(&home)?;
     // There is nothing to roll back yet, so signals keep their default action here and at the prompt.

@@ -19,7 +19,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: DefinedClusterArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home) = (ctx.out, args.home(ctx)?);
+    let out = ctx.out;
+    let home = args.home(ctx)?;
     let (name, stopped) = runtime()?.block_on(interruptible(out, "stopping the nodes", async {
         let mut cluster = Cluster::open(&home).await?;
         Ok((cluster.state().name.clone(), cluster.down().await?))

@@ -41,7 +41,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ElectArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, unclean) = (ctx.out, args.unclean);
+    let out = ctx.out;
+    let unclean = args.unclean;
     let session = Session::open_current(ctx)?;
     let mut report = Report::new(out, "partitions", &["topic", "partition", "result"]);
     let selected = select_partitions(&args.topic, &session, &mut report);

@@ -92,7 +92,8 @@ pub fn heal_command() -> Subcommand {
 }
 
 fn isolate(args: IsolateArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (ids, clients) = (unique_ids(args.node), args.clients);
+    let ids = unique_ids(args.node);
+    let clients = args.clients;
     change(&args.cluster, ctx, async |cluster| {
         let others = |id: BrokerId, all: Vec<BrokerId>| all.into_iter().filter(move |other| *other != id).collect::<Vec<_>>();
         for id in &ids {
@@ -107,7 +108,8 @@ fn isolate(args: IsolateArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn partition(args: PartitionArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (one, other) = (args.one, args.other);
+    let one = args.one;
+    let other = args.other;
     if let Some(both) = one.iter().find(|id| other.contains(id)) {
         return Err(Failure::usage(format!("node {both} is on both sides")).into());
     }
@@ -129,13 +131,15 @@ fn parse_delay(text: &str) -> Result<u32, Failure> {
 
 /// Clears network faults, even while another command waits for replicas.
 fn heal(args: HealArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (ids, home) = (unique_ids(args.node), args.cluster.home(ctx)?);
+    let ids = unique_ids(args.node);
+    let home = args.cluster.home(ctx)?;
     show(&runtime()?.block_on(klog::cluster::heal(&home, &ids))?, ctx.out)
 }
 
 /// Updates the faults, sends them to the nodes and prints all active faults.
 fn change(args: &ClusterArgs, ctx: &Context, change: impl AsyncFnOnce(&mut Cluster) -> Result<(), ClusterError>) -> anyhow::Result<()> {
-    let (out, home) = (ctx.out, args.home(ctx)?);
+    let out = ctx.out;
+    let home = args.home(ctx)?;
     runtime()?.block_on(async {
         let mut cluster = Cluster::open(&home).await?;
         change(&mut cluster).await?;

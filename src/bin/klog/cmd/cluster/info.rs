@@ -31,7 +31,8 @@ fn run(args: InfoArgs, ctx: &Context) -> anyhow::Result<()> {
     let admin = session.client.admin();
     let cluster = session.block_on(admin.describe_cluster())?;
     let mut report = Report::new(out, "brokers", &["broker", "address", "rack", "controller"]);
-    let (mut brokers, mut apis) = (Vec::new(), Vec::new());
+    let mut brokers = Vec::new();
+    let mut apis = Vec::new();
     for broker in &cluster.brokers {
         let is_controller = cluster.controller == Some(broker.id);
         report.add(

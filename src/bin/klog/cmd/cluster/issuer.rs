@@ -32,7 +32,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: IssuerArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, address) = (ctx.out, args.listen.as_str());
+    let out = ctx.out;
+    let address = args.listen.as_str();
     let issuer = TokenIssuer::new(&args.cluster.home(ctx)?)?;
     runtime()?.block_on(async {
         let listener = bind_listener(address).with_context(|| format!("cannot listen on {address}"))?;

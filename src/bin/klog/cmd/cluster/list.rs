@@ -17,7 +17,8 @@ fn run(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     for name in names()? {
         match Home::named(&name).and_then(|home| Cluster::peek(&home)) {
             Ok(state) => {
-                let (summary, count) = (summarize(&state), state.nodes.len());
+                let summary = summarize(&state);
+                let count = state.nodes.len();
                 let object = json!({ "name": name, "state": summary, "nodes": count, "brokers": state.brokers() });
                 report.add(vec![name, summary, count.to_string(), state.brokers()], object);
             }
@@ -29,7 +30,8 @@ fn run(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn summarize(state: &ClusterState) -> String {
-    let (all, living) = (state.nodes.len(), state.living().len());
+    let all = state.nodes.len();
+    let living = state.living().len();
     match living {
         0 => "stopped".to_owned(),
         _ if living == all => "running".to_owned(),

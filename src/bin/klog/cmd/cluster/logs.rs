@@ -60,7 +60,9 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: LogsArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home, tail) = (ctx.out, args.cluster.home(ctx)?, args.tail);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
+    let tail = args.tail;
     let state = Cluster::peek(&home)?;
     let (ids, services) = services::split(&args.node, &home)?;
     let show_all = ids.is_empty() && services.is_empty();

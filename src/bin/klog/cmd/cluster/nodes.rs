@@ -79,7 +79,8 @@ pub fn start_command() -> Subcommand {
 }
 
 fn kill(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home) = (ctx.out, args.cluster.home(ctx)?);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
     let (ids, services) = services::split(&args.node, &home)?;
     let (cluster, mut report) = for_each_node(&home, ids.clone(), out, "killed", async |cluster, id| cluster.kill(id))?;
     cluster.kill_services(&services);
@@ -90,7 +91,9 @@ fn kill(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn pause(PauseArgs { nodes, hang }: PauseArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home, ids) = (ctx.out, nodes.cluster.home(ctx)?, unique_ids(nodes.node));
+    let out = ctx.out;
+    let home = nodes.cluster.home(ctx)?;
+    let ids = unique_ids(nodes.node);
     let mut report = new_report(out);
     runtime()?.block_on(interruptible(out, "waiting for failover", async {
         let mut cluster = Cluster::open(&home).await?;
@@ -178,7 +181,8 @@ pub fn existing_nodes(cluster: &Cluster, ids: &[BrokerId], report: &mut Report) 
 }
 
 fn stop(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home) = (ctx.out, args.cluster.home(ctx)?);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
     let (ids, services) = services::split(&args.node, &home)?;
     let mut report = new_report(out);
     runtime()?.block_on(interruptible(out, "stopping", async {
@@ -207,7 +211,9 @@ async fn stop_all(cluster: &mut Cluster, ids: &[BrokerId], report: &mut Report, 
 }
 
 fn start(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home, program) = (ctx.out, args.cluster.home(ctx)?, current_exe()?);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
+    let program = current_exe()?;
     let (ids, services) = services::split(&args.node, &home)?;
     let mut report = new_report(out);
     let started = runtime()?.block_on(interruptible(out, "starting", async {

@@ -34,7 +34,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home) = (ctx.out, args.cluster.home(ctx)?);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
     let name = Cluster::peek(&home)?.name;
     let (file, topics, mut environment) = home.definition()?;
     if file.is_some() {

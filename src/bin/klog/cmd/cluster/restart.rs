@@ -43,7 +43,10 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home, program, rolling) = (ctx.out, args.cluster.home(ctx)?, current_exe()?, args.rolling);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
+    let program = current_exe()?;
+    let rolling = args.rolling;
     let (mut ids, mut services) = services::split(&args.node, &home)?;
     let mut report = new_report(out);
     runtime()?.block_on(async {

@@ -31,7 +31,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: RmArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home) = (ctx.out, args.cluster.home(ctx)?);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
     // Also consider stopped clusters with the same ports, because removal is irreversible.
     super::check_exported_brokers(args.cluster.name()?, ctx, &home, |_| true)?;
     // Do not take the lock yet, so that other commands need not wait for the prompt.

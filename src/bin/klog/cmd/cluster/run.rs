@@ -61,7 +61,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, argv) = (ctx.out, &args.command);
+    let out = ctx.out;
+    let argv = &args.command;
     if argv.is_empty() && !args.hold {
         return Err(Failure::usage("no command was given").hint("use 'klog cluster run -- COMMAND…'").into());
     }
@@ -129,7 +130,8 @@ fn parse_topic(text: &str) -> Result<Topic, Failure> {
     let mut parts = text.splitn(3, ':');
     let name = TopicName::new(parts.next().unwrap_or_default()).map_err(|error| invalid(error.to_string()))?;
     let mut count = || parts.next().map(|part| part.parse::<i32>().ok().filter(|count| *count > 0).ok_or_else(malformed)).transpose();
-    let (partitions, replicas) = (count()?, count()?);
+    let partitions = count()?;
+    let replicas = count()?;
     let replicas = replicas.map(i16::try_from).transpose().map_err(|_| invalid("the replication factor is too large".to_owned()))?;
     Ok(Topic { name: name.to_string(), partitions, replicas, configs: Default::default() })
 }

@@ -22,7 +22,8 @@ pub fn parse_target(text: &str) -> Result<Target, Failure> {
 
 /// Splits `targets` into nodes and services. Fails if the cluster lacks one of the services.
 pub fn split(targets: &[Target], home: &Home) -> Result<(Vec<BrokerId>, Vec<Service>), Failure> {
-    let (mut ids, mut services) = (Vec::new(), Vec::new());
+    let mut ids = Vec::new();
+    let mut services = Vec::new();
     for target in targets {
         match *target {
             Target::Node(id) => ids.push(id),

@@ -53,7 +53,9 @@ pub fn command() -> Subcommand {
 }
 
 fn save(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home, name) = (ctx.out, args.cluster.home(ctx)?, &args.snapshot);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
+    let name = &args.snapshot;
     let exists = home.snapshot(name).is_some();
     let action = format!("{} snapshot '{name}' of cluster '{}'", if exists { "replace" } else { "save" }, home.name());
     if !confirm(out, &action, ConfirmArgs { yes: args.confirm.yes || !exists, ..args.confirm })? {
@@ -72,7 +74,9 @@ fn save(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn restore(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home, name) = (ctx.out, args.cluster.home(ctx)?, &args.snapshot);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
+    let name = &args.snapshot;
     find(&home, name)?;
     if !confirm(out, &format!("replace all data of cluster '{}' with snapshot '{name}'", home.name()), args.confirm)? {
         return Ok(());
@@ -98,7 +102,9 @@ fn list(args: ClusterArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn delete(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home, name) = (ctx.out, args.cluster.home(ctx)?, &args.snapshot);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
+    let name = &args.snapshot;
     find(&home, name)?;
     if !confirm(out, &format!("delete snapshot '{name}' of cluster '{}'", home.name()), args.confirm)? {
         return Ok(());

@@ -39,7 +39,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: StatusArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, home) = (ctx.out, args.cluster.home(ctx)?);
+    let out = ctx.out;
+    let home = args.cluster.home(ctx)?;
     runtime()?.block_on(async {
         loop {
             // Do not take the lock, so that the status is available while a start hangs.
@@ -79,14 +80,17 @@ fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyh
         out.info(format!("node {} publishes listener {} at {}", listener.node, listener.name, listener.address()));
     }
     for node in &status.nodes {
-        let (id, damaged) = (node.node.id(), awaiting_repair(&node.node.data));
+        let id = node.node.id();
+        let damaged = awaiting_repair(&node.node.data);
         if !damaged.is_empty() {
             out.warn(format!("node {id} has damaged records in {}; see 'klog cluster logs {id}'", list_of(&damaged)));
         }
     }
     if let Some(Partitions { all_count, short_count, offline_count, .. }) = status.partitions {
         let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
-        let (name, brokers, all) = (&status.name, &status.brokers, count_of(all_count as u64, "partition"));
+        let name = &status.name;
+        let brokers = &status.brokers;
+        let all = count_of(all_count as u64, "partition");
         out.info(format!("cluster '{name}' at {brokers}: {all}, {short_count} under-replicated{offline}"));
         let leads = |node: &NodeStatus| node.role == Some(Role::Controller) && node.pid.is_some();
         if !status.nodes.iter().any(leads) {

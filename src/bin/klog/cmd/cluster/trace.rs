@@ -45,9 +45,11 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: TraceArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, filter) = (ctx.out, FaultSpec::from(args.filter));
+    let out = ctx.out;
+    let filter = FaultSpec::from(args.filter);
     filter.filter().map_err(Failure::usage)?;
-    let (home, shutdown) = (args.cluster.home(ctx)?, Shutdown::install(out)?);
+    let home = args.cluster.home(ctx)?;
+    let shutdown = Shutdown::install(out)?;
     runtime()?.block_on(async {
         let mut trace = RequestTrace::attach(&home, &filter, args.all).await?;
         // Programs wait for this line, so -q does not hide it.

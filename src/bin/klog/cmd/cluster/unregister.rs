@@ -30,7 +30,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: UnregisterArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, id) = (ctx.out, args.node);
+    let out = ctx.out;
+    let id = args.node;
     let session = Session::open_current(ctx)?;
     require_no_replicas(&session, id)?;
     session.confirm(&format!("Unregister broker {id}?"), args.yes)?;

@@ -41,8 +41,11 @@ impl Backlog {
 
     /// Returns the start of each partition: the committed offset, or else the log start offset.
     pub fn starts(&self, session: &Session, watermarks: &Watermarks) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
-        let (group, out) = (&self.0.info.group, session.out);
-        let (mut starts, mut uncommitted, mut ahead) = (BTreeMap::new(), 0, Vec::new());
+        let group = &self.0.info.group;
+        let out = session.out;
+        let mut starts = BTreeMap::new();
+        let mut uncommitted = 0;
+        let mut ahead = Vec::new();
         for tp in watermarks.partitions() {
             let (log_start, end) = watermarks.of(tp).unwrap_or_default();
             let committed = self.0.committed.get(tp).map(|committed| committed.offset);

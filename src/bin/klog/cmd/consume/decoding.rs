@@ -38,7 +38,8 @@ pub struct DecodingOptions {
 impl DecodingOptions {
     /// Returns `None` if records are printed as they are stored.
     pub fn new(args: &ConsumeArgs, ctx: &Context) -> anyhow::Result<Option<DecodingOptions>> {
-        let (out, url) = (ctx.out, args.registry.as_deref());
+        let out = ctx.out;
+        let url = args.registry.as_deref();
         let is_implicit = args.deserializer.is_empty();
         if is_implicit && (args.raw || !std::io::stdout().is_terminal() || formats_stored_bytes(args)) {
             return Ok(None);
@@ -101,7 +102,9 @@ fn parse_header(argument: &str) -> Result<(String, Decoding), Failure> {
 
 /// Returns the decodings of keys and values. `key=` and `value=` override an argument without a prefix.
 fn parse_all(arguments: &[&String]) -> Result<(Decoding, Decoding), Failure> {
-    let (mut key, mut value, mut both) = (None, None, None);
+    let mut key = None;
+    let mut value = None;
+    let mut both = None;
     for argument in arguments {
         let (slot, name) = match argument.split_once('=') {
             Some(("key", name)) => (&mut key, name),
@@ -183,7 +186,8 @@ impl<'a> RecordDecoder<'a> {
             decoded.map(|(header, text)| HeaderView { name: header.name, value: text.as_deref().or(header.value) }).collect();
         let headers = if decoded.is_empty() { record.headers } else { &decoded[..] };
         let embeds_value = self.value.options.embeds_value;
-        let (key, value) = (self.key.decode(record, record.key)?, self.value.decode(record, record.value)?);
+        let key = self.key.decode(record, record.key)?;
+        let value = self.value.decode(record, record.value)?;
         let embed =
             match (key.is_some_and(|(_, is_json)| is_json), value.map_or(embed == Embed::Value, |(_, is_json)| is_json && embeds_value)) {
                 (false, false) => Embed::Nothing,
@@ -191,7 +195,8 @@ impl<'a> RecordDecoder<'a> {
                 (true, false) => Embed::Key,
                 (true, true) => Embed::Both,
             };
-        let (key, value) = (key.map(|(text, _)| text).or(record.key), value.map(|(text, _)| text).or(record.value));
+        let key = key.map(|(text, _)| text).or(record.key);
+        let value = value.map(|(text, _)| text).or(record.value);
         Ok(f(&RecordView { key, value, headers, ..*record }, embed))
     }
 

@@ -66,7 +66,8 @@ impl Reader<'_> {
 
     /// Flushes stdout, and keeps committing while a slow reader catches up. A signal ends the wait with [`Interrupted`].
     pub(super) fn flush_stdout(&mut self, until: FlushUntil) -> anyhow::Result<()> {
-        let (started, bytes_len) = (Instant::now(), self.stdout.buffered_len());
+        let started = Instant::now();
+        let bytes_len = self.stdout.buffered_len();
         loop {
             let progress = self.stdout.flush(until, POLL_TIMEOUT)?;
             if progress != FlushProgress::Stalled {

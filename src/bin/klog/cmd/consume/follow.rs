@@ -74,7 +74,8 @@ impl PartitionWatcher {
     pub async fn poll(&mut self, assigned: impl FnOnce() -> BTreeSet<TopicPartition>) -> Option<Vec<TopicPartition>> {
         let Some(refresh) = self.refresh.take_if(|refresh| refresh.is_finished()) else {
             if self.refresh.is_none() && self.next_check <= Instant::now() {
-                let (client, subscription) = (self.client.clone(), self.subscription.clone());
+                let client = self.client.clone();
+                let subscription = self.subscription.clone();
                 self.refresh = Some(tokio::spawn(async move {
                     match subscription {
                         Subscription::Named(names) => client.metadata(Topics::Named(&names)).await,
@@ -207,7 +208,8 @@ fn stall_warnings<'a>(cluster: &Cluster, waiting: impl Iterator<Item = (&'a Topi
         by_leader.entry((leader, reason)).or_default().push(tp.to_string());
     }
     let line = |((leader, reason), tps): ((Option<BrokerId>, String), Vec<String>)| {
-        let (tps, broker) = (tps.join(", "), leader.and_then(|leader| cluster.brokers.get(&leader)));
+        let tps = tps.join(", ");
+        let broker = leader.and_then(|leader| cluster.brokers.get(&leader));
         match broker {
             Some(broker) => format!("cannot fetch {tps} from broker {} at {}{reason}; retrying", broker.id, broker.address),
             None => format!("no leader for {tps}; waiting for one"),

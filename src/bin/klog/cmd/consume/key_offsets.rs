@@ -77,7 +77,8 @@ impl KeyOffsets {
 
     /// Returns the key's slot, or the free slot that it would take.
     fn slot_of(&self, key: &[u8], hash: u64) -> usize {
-        let (slots, mask) = (&self.slots[..], self.slots.len() - 1);
+        let slots = &self.slots[..];
+        let mask = self.slots.len() - 1;
         let mut slot = hash as usize & mask;
         while slots[slot] > 0 {
             let entry = &self.entries[slots[slot] - 1];
@@ -110,11 +111,13 @@ impl KeyOffsets {
         };
         let mut hash = self.seed ^ key.len() as u64;
         while let Some((word, rest)) = key.split_first_chunk() {
-            (hash, key) = (mix(hash ^ u64::from_le_bytes(*word)), rest);
+            hash = mix(hash ^ u64::from_le_bytes(*word));
+            key = rest;
         }
         let mut tail = 0;
         while let [byte, rest @ ..] = key {
-            (tail, key) = (tail << 8 | u64::from(*byte), rest);
+            tail = tail << 8 | u64::from(*byte);
+            key = rest;
         }
         mix(mix(hash ^ tail))
     }

@@ -52,7 +52,8 @@ struct Partition {
 impl Partition {
     /// Runs the first pass over one fetch.
     fn select(&mut self, fetched: &Fetched, options: &Options) -> anyhow::Result<()> {
-        let (mut count, limit) = (0, self.limit(fetched));
+        let mut count = 0;
+        let limit = self.limit(fetched);
         let _ = fetched.for_each(|record| {
             if record.offset >= limit {
                 return ControlFlow::Break(());
@@ -224,7 +225,8 @@ impl Reader<'_> {
 
     /// Runs the second pass over one fetch. Breaks if `-c` is reached.
     fn print_selected(&mut self, partition: &mut Partition, fetched: &Fetched, count: Option<u64>) -> anyhow::Result<ControlFlow<()>> {
-        let (index, limit) = (self.stdout.index(fetched.tp()), partition.limit(fetched));
+        let index = self.stdout.index(fetched.tp());
+        let limit = partition.limit(fetched);
         let is_wanted =
             partition.replaced < partition.vanished.len() || partition.selected.get(partition.passed).is_some_and(|next| *next < limit);
         if is_wanted {

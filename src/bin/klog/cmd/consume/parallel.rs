@@ -58,7 +58,8 @@ impl Reader<'_> {
         let needs_few = printing.count.is_some_and(|count| count.saturating_sub(self.printer.printed) < GROUP_RECORDS as u64);
         let threads_count = if needs_few || printing.fetched.bytes_len() < FETCH_BYTES_MIN { 1 } else { threads_count() };
         let formats_in_parallel = threads_count > 1 && self.printer.can_format_in_parallel();
-        let (mut group, mut group_bytes) = (Vec::new(), 0);
+        let mut group = Vec::new();
+        let mut group_bytes = 0;
         let mut take = |batch| match batch {
             Ok(batch) if formats_in_parallel => {
                 group_bytes += FetchedBatch::bytes_len(&batch);
@@ -157,7 +158,8 @@ impl Reader<'_> {
 
 impl<'p, 'r> Formatted<'p, 'r> {
     fn new(printer: &mut Printer<'_>, fetched: &Fetched, records: &'p [ConsumerRecord<'r>]) -> Formatted<'p, 'r> {
-        let (mut text, mut ends) = (Vec::new(), Vec::with_capacity(records.len()));
+        let mut text = Vec::new();
+        let mut ends = Vec::with_capacity(records.len());
         for record in records {
             let is_printed = printer.print_view(&mut text, &RecordView::of(fetched, record, &HeaderView::all(record)));
             if printer.error.is_some() {

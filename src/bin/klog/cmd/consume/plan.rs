@@ -59,7 +59,8 @@ impl Plan {
         let config = &session.client.config().consumer;
         let from = start_offset(options.range, config.offset_reset, in_group);
         let isolation: Isolation = config.isolation;
-        let (mut unresolved, mut log_ends) = (BTreeMap::new(), Watermarks::default());
+        let mut unresolved = BTreeMap::new();
+        let mut log_ends = Watermarks::default();
         // Records behind an open transaction would be missing from a fixed range, and would leave stale values in a table.
         let warns_if_cut_short = options.last_per_key || options.range.to.is_some_and(is_fixed);
         let ends = match (options.range.to, from) {

@@ -142,7 +142,8 @@ impl<'a> Printer<'a> {
         embed: Embed,
         decoded: Option<&DecodedRecord>,
     ) -> Result<bool, Failure> {
-        let (start, rendering) = (buffer.len(), self.options.rendering);
+        let start = buffer.len();
+        let rendering = self.options.rendering;
         if let Some(jq) = &self.options.jq {
             return self.write_results(buffer, view, jq, embed).inspect_err(|_| buffer.truncate(start));
         }

@@ -328,7 +328,8 @@ impl TrackedStdout {
 
     /// Returns whether the reader read everything before the deadline.
     fn wait_until_read(&mut self, deadline: Instant) -> io::Result<bool> {
-        let (started, mut wait) = (Instant::now(), SPIN_TIME);
+        let started = Instant::now();
+        let mut wait = SPIN_TIME;
         loop {
             let is_closed = self.is_reader_closed();
             match self.update_read() {
@@ -407,7 +408,8 @@ mod tests {
     #[test]
     fn records_left_in_a_closed_pipe_are_not_committable() {
         let (mut reader, mut stdout) = pipe();
-        let (zero, one) = (stdout.index(&tp(0)), stdout.index(&tp(1)));
+        let zero = stdout.index(&tp(0));
+        let one = stdout.index(&tp(1));
         for (tp, next) in [(zero, 1), (one, 1), (zero, 2), (one, 2)] {
             stdout.buffer().extend_from_slice(b"ab\n");
             stdout.end_record(tp, offset(next));
@@ -492,7 +494,8 @@ mod tests {
     #[test]
     fn skipped_records_use_no_memory() {
         let (mut reader, mut stdout) = pipe();
-        let (zero, one) = (stdout.index(&tp(0)), stdout.index(&tp(1)));
+        let zero = stdout.index(&tp(0));
+        let one = stdout.index(&tp(1));
         stdout.buffer().extend_from_slice(b"a\n");
         stdout.end_record(zero, offset(1));
         for next in 2..=1_000_000 {

@@ -75,7 +75,9 @@ fn unset_command() -> Subcommand {
 }
 
 fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, group, keys) = (ctx.out, args.group.as_str(), args::unique(&args.key));
+    let out = ctx.out;
+    let group = args.group.as_str();
+    let keys = args::unique(&args.key);
     let session = Session::open(ctx)?;
     let entries = session.block_on(session.client.admin().group_configs(group))?;
     let mut report = Report::new(out, "configs", &["setting", "value", "source"]);
@@ -98,7 +100,8 @@ fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn alter(ctx: &Context, group: &str, values: Vec<(&str, Option<&str>)>, dry_run: bool) -> anyhow::Result<()> {
-    let (mut changes, mut report) = (Vec::new(), Report::new(ctx.out, "configs", &["setting", "value"]));
+    let mut changes = Vec::new();
+    let mut report = Report::new(ctx.out, "configs", &["setting", "value"]);
     let topic = values.iter().find(|(key, _)| *key == DEAD_LETTER_TOPIC).and_then(|(_, value)| value.map(str::trim));
     for (key, value) in values {
         changes.push(AlterConfig { name: key.to_owned(), op: value.map_or(AlterOp::Delete, |value| AlterOp::Set(value.to_owned())) });

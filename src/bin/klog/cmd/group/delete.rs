@@ -33,7 +33,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, selector) = (ctx.out, GroupSelector::new(&args.group, args.regex)?);
+    let out = ctx.out;
+    let selector = GroupSelector::new(&args.group, args.regex)?;
     let session = Session::open(ctx)?;
     let (groups, missing) = selector.find(&session)?;
     let mut report = Report::new(out, "groups", &["group", "result"]);
@@ -51,7 +52,8 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     } else if !groups.is_empty() {
         let yes = args.confirm.yes;
-        let (admin, watched) = (session.client.admin(), if yes { &[] } else { &groups[..] });
+        let admin = session.client.admin();
+        let watched = if yes { &[] } else { &groups[..] };
         let committed_offsets =
             || session.block_on(concurrently(watched.iter().map(async |group| fetch_offsets(&admin, group).await.ok())));
         let before = committed_offsets();

@@ -47,7 +47,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, selector) = (ctx.out, GroupSelector::new(&args.group, args.regex)?);
+    let out = ctx.out;
+    let selector = GroupSelector::new(&args.group, args.regex)?;
     let session = Session::open(ctx)?;
     if !args.watch {
         return show(&session, &selector, out);
@@ -71,7 +72,8 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
     let (groups, missing) = selector.find(session)?;
     const HEADERS: &[&str] = &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
     let mut report = Report::new(out, "groups", HEADERS);
-    let (mut found, mut failed) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut failed = Vec::new();
     for (name, group) in selector.describe(session, &groups) {
         match group {
             Ok(group) => found.push(group),
@@ -132,7 +134,8 @@ fn add_rows(report: &mut Report, group: &GroupState, lags: &LagSnapshot, json: b
                 "topics": member.topics, "pattern": member.pattern, "assigned": member.assigned.iter().map(assigned).collect::<Vec<_>>(),
             })
         };
-        let (info, lag) = (&group.info, group.total_lag(lags));
+        let info = &group.info;
+        let lag = group.total_lag(lags);
         let topics = group.topic_lags(lags).into_iter();
         let topics = topics.map(|(topic, lag)| json!({ "topic": topic.as_str(), "lag": lag.value(), "uncounted": lag.uncounted }));
         let object = json!({

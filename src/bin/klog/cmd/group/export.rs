@@ -24,7 +24,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, group) = (ctx.out, args.group.as_str());
+    let out = ctx.out;
+    let group = args.group.as_str();
     let session = Session::open(ctx)?;
     let committed = session.block_on(fetch_offsets(&session.client.admin(), group))?;
     if committed.is_empty() {

@@ -30,7 +30,9 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ForgetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, group, topics) = (ctx.out, args.group.as_str(), args::unique(&args.topic));
+    let out = ctx.out;
+    let group = args.group.as_str();
+    let topics = args::unique(&args.topic);
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
     let info = session.block_on(admin.describe_groups(&[group.to_owned()]))?.pop().map(|(_, info)| info).transpose();

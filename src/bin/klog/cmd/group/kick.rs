@@ -34,7 +34,9 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: KickArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, group, names) = (ctx.out, args.group.as_str(), args::unique(&args.member));
+    let out = ctx.out;
+    let group = args.group.as_str();
+    let names = args::unique(&args.member);
     if names.is_empty() != args.all {
         return Err(Failure::usage("specify either members or --all").into());
     }

@@ -31,7 +31,9 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, names_only, selector) = (ctx.out, args.names, GroupSelector::new(&args.group, args.regex)?);
+    let out = ctx.out;
+    let names_only = args.names;
+    let selector = GroupSelector::new(&args.group, args.regex)?;
     let session = Session::open(ctx)?;
     let (groups, missing) = selector.find(&session)?;
     // Explicit names must still be described, because they may not exist.
@@ -58,7 +60,8 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
             report.add(vec![name.clone()], json!({ "group": name }));
             continue;
         }
-        let (info, lag) = (&group.info, group.total_lag(&lags));
+        let info = &group.info;
+        let lag = group.total_lag(&lags);
         let kind = info.kind.as_str();
         let protocol = Some(info.protocol.clone()).filter(|protocol| !protocol.is_empty());
         let protocol_prefix =

@@ -63,7 +63,9 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, group, topics) = (ctx.out, args.group.as_str(), &args.topic);
+    let out = ctx.out;
+    let group = args.group.as_str();
+    let topics = &args.topic;
     let target = parse_target(&args.to, group)?;
     let session = Session::open(ctx)?;
     session.prefer_current();

@@ -67,7 +67,8 @@ impl RecordEncoder {
 }
 
 fn serializer(selector: &str, part: RecordPart, options: &Options, ctx: &Context) -> anyhow::Result<Serializer> {
-    let (out, url) = (ctx.out, options.registry.as_deref());
+    let out = ctx.out;
+    let url = options.registry.as_deref();
     // A subject such as `hi` is also a pack string, so here those must start with a byte order.
     let is_ambiguous = selector.chars().all(|letter| "bBhHiIqQcs".contains(letter));
     if let Some(primitive) = Primitive::parse(selector).filter(|_| !is_ambiguous) {

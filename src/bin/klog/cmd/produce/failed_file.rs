@@ -57,7 +57,8 @@ impl FailedFile {
         if old.as_ref().is_some_and(|(metadata, _)| (metadata.dev(), metadata.ino()) != (opened.dev(), opened.ino())) {
             return Err(io::Error::other("the file was replaced while it was being opened"));
         }
-        let (is_old, path) = (old.is_some(), old.as_ref().map_or(path, |(_, target)| target));
+        let is_old = old.is_some();
+        let path = old.as_ref().map_or(path, |(_, target)| target);
         // The file may be the stdout pipe, where only writes up to `PIPE_BUF` are atomic.
         let file = BufWriter::with_capacity(PIPE_BUF, file);
         let previous = if is_old { PreviousFile::InPlace } else { PreviousFile::Nothing };

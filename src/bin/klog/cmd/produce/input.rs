@@ -289,7 +289,8 @@ fn input_bytes_max(framing: &Framing, record_bytes_max: usize) -> usize {
 }
 
 fn record_too_long(framing: &Framing, number: u64, bytes_len: usize, record_bytes_max: usize) -> Failure {
-    let (read, limit) = (format_size(bytes_len as u64), format_size(record_bytes_max as u64));
+    let read = format_size(bytes_len as u64);
+    let limit = format_size(record_bytes_max as u64);
     let message = format!("record {number}: still incomplete after {read}, but the limit is {limit} (max.request.size); stopped reading");
     let failure = Failure::failed("bad_input", message);
     if matches!(framing, Framing::Lines { .. } | Framing::Delimited(_)) {

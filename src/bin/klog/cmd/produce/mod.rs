@@ -112,7 +112,9 @@ fn print_summary(
     acks: Acks,
     out: Output,
 ) -> anyhow::Result<()> {
-    let (stored, failed, unconfirmed) = (tracker.stored(), tracker.failed(), tracker.unconfirmed());
+    let stored = tracker.stored();
+    let failed = tracker.failed();
+    let unconfirmed = tracker.unconfirmed();
     let rate = if seconds > 0.0 { stored as f64 / seconds } else { 0.0 };
     if out.json {
         let mut object = json!({ "records": stored, "bytes": bytes_len, "failed": failed, "seconds": seconds, "errors": tracker.errors() });
@@ -148,10 +150,13 @@ fn print_summary(
 /// make progress.
 async fn warn_when_stalled(client: Client, setback: Arc<RetryStatus>, tracker: DeliveryTracker, out: Output) {
     let seconds = client.config().producer.delivery_timeout.as_secs();
-    let (mut previous, mut stalled_checks, mut has_warned) = (None, 0, false);
+    let mut previous = None;
+    let mut stalled_checks = 0;
+    let mut has_warned = false;
     loop {
         tokio::time::sleep(STALL_CHECK_INTERVAL).await;
-        let (settled, partition_error) = (tracker.settled_if_pending(), setback.stall_cause());
+        let settled = tracker.settled_if_pending();
+        let partition_error = setback.stall_cause();
         let has_progress = settled.is_none() || settled != std::mem::replace(&mut previous, settled);
         stalled_checks = if has_progress { 0 } else { stalled_checks + 1 };
         if has_progress && partition_error.is_none() {

@@ -446,7 +446,8 @@ mod tests {
 
     #[test]
     fn rate_limiter_does_not_catch_up_after_a_pause() {
-        let (start, ms) = (Instant::now(), Duration::from_millis);
+        let start = Instant::now();
+        let ms = Duration::from_millis;
         let mut rate_limiter = RateLimiter { period: ms(100), due: start };
         // Each pair is a send time and the time when the next record is due.
         for (on_send, next) in [(0, 100), (105, 200), (200, 300), (3_600_000, 3_600_100), (3_600_100, 3_600_200)] {

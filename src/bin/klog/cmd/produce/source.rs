@@ -104,7 +104,9 @@ impl<'a> Source<'a> {
     fn new(file: File, is_text: bool, shutdown: &'a ShutdownFd) -> Source<'a> {
         let regular = file.metadata().ok().filter(|metadata| metadata.is_file());
         let length = regular.as_ref().map(|metadata| metadata.len());
-        let (is_terminal, may_block, file) = (file.is_terminal(), regular.is_none(), Rc::new(file));
+        let is_terminal = file.is_terminal();
+        let may_block = regular.is_none();
+        let file = Rc::new(file);
         Source {
             decoder: InputDecoder::new(
                 Box::new(PolledFile { file: Rc::clone(&file), may_block, has_ended: false, shutdown }),

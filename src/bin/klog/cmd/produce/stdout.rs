@@ -42,7 +42,8 @@ struct Backlog {
 impl BackgroundStdout {
     /// Starts the writer thread. It prints a warning when a write fails.
     pub fn start(out: Output) -> io::Result<BackgroundStdout> {
-        let (shared, stdout) = (Arc::new(Shared::default()), File::from(io::stdout().as_fd().try_clone_to_owned()?));
+        let shared = Arc::new(Shared::default());
+        let stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         let writer = Arc::clone(&shared);
         thread::Builder::new().spawn(move || writer.write_to(Some(stdout), out))?;
         Ok(BackgroundStdout { shared })

@@ -126,7 +126,8 @@ impl DeliveryTracker {
                 state.unconfirmed += if is_unconfirmed { delivery.records_count() } else { 0 };
                 let mut failure =
                     error::from_client(error, format!("{error}{}", if is_unconfirmed { "; it may still have been stored" } else { "" }));
-                let (mut first, mut lacks_key) = (None, false);
+                let mut first = None;
+                let mut lacks_key = false;
                 let TopicPartition { topic, partition } = delivery.tp();
                 delivery.failed(|tag, record| {
                     let number = number_of(tag);
@@ -199,7 +200,8 @@ impl DeliveryTracker {
     /// Reports input that is not a valid record, and saves it unchanged.
     pub fn reject_input(&self, number: u64, input: &[u8], reason: &str) {
         let state = &mut *self.state();
-        let (file, line) = (state.origins.file(number), state.origins.line(number).unwrap_or(number));
+        let file = state.origins.file(number);
+        let line = state.origins.line(number).unwrap_or(number);
         state.line.clear();
         jsonl::write_unparsed(&mut state.line, input.strip_suffix(b"\n").unwrap_or(input), file, line, reason);
         state.save_line();

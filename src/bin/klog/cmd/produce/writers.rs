@@ -202,7 +202,8 @@ impl<'a> TopicWriters<'a> {
 
     /// Grows a topic that this run created so that it includes `tp`. Returns whether that succeeded.
     fn add_partitions(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
-        let (client, count) = (&self.session.client, tp.partition.get().saturating_add(1));
+        let client = &self.session.client;
+        let count = tp.partition.get().saturating_add(1);
         if self.has_keyed_records || count > AUTO_PARTITIONS_MAX || !self.growable.contains_key(&tp.topic) {
             return false;
         }

@@ -207,7 +207,10 @@ fn compatibility_command() -> Subcommand {
 }
 
 fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, registry, deleted, subjects) = (ctx.out, args.registry.client(ctx)?, args.deleted, args::unique(&args.subject));
+    let out = ctx.out;
+    let registry = args.registry.client(ctx)?;
+    let deleted = args.deleted;
+    let subjects = args::unique(&args.subject);
     let mut report = Report::new(out, "schemas", &["subject", "version", "id", "type", "state"]);
     let mut found = Vec::new();
     if subjects.is_empty() && deleted {
@@ -230,7 +233,8 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, registry) = (ctx.out, args.registry.client(ctx)?);
+    let out = ctx.out;
+    let registry = args.registry.client(ctx)?;
     let (mut object, schema) = match args.schema {
         SchemaSelector::Id(id) => (json!({ "id": id }), registry.schema_by_id(id)?),
         SchemaSelector::Guid(guid) => (json!({ "guid": guid }), registry.schema_by_guid(guid.parse().map_err(Failure::usage)?)?),
@@ -260,7 +264,10 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn register(args: RegisterArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, registry, subject, normalize) = (ctx.out, args.registry.client(ctx)?, args.subject.as_str(), args.normalize);
+    let out = ctx.out;
+    let registry = args.registry.client(ctx)?;
+    let subject = args.subject.as_str();
+    let normalize = args.normalize;
     let schema = load(&args.file, &registry, subject)?.register_imports(&registry, subject).map_err(Failure::from)?;
     let (version, is_new) = ensure_registered(&registry, subject, &schema, normalize)?;
     let result = if is_new { "registered" } else { "unchanged" };
@@ -272,7 +279,10 @@ fn register(args: RegisterArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn check(args: CheckArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, registry, subject, version) = (ctx.out, args.registry.client(ctx)?, args.subject.0.as_str(), args.subject.1);
+    let out = ctx.out;
+    let registry = args.registry.client(ctx)?;
+    let subject = args.subject.0.as_str();
+    let version = args.subject.1;
     let schema = load(&args.file, &registry, subject)?.lookup_imports(&registry, subject).map_err(Failure::from)?;
     let reasons = registry.check(subject, version, &schema)?;
     if reasons.is_empty() && live_versions(&registry, subject)?.is_empty() {
@@ -288,7 +298,10 @@ fn check(args: CheckArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, registry, subject, version) = (ctx.out, args.registry.client(ctx)?, args.subject.0.as_str(), args.subject.1);
+    let out = ctx.out;
+    let registry = args.registry.client(ctx)?;
+    let subject = args.subject.0.as_str();
+    let version = args.subject.1;
     let permanent = args.permanent;
     let targets = || match version {
         Some(version) => Ok(vec![registry.find_version(subject, version, permanent && version != Version::Latest)?.version]),
@@ -296,7 +309,8 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let mut versions = targets()?;
     if !out.dry_run {
-        let (action, plural) = (if permanent { "Permanently delete" } else { "Soft-delete" }, if versions.len() == 1 { "" } else { "s" });
+        let action = if permanent { "Permanently delete" } else { "Soft-delete" };
+        let plural = if versions.len() == 1 { "" } else { "s" };
         let question = format!("At {}: {action} version{plural} {} of subject {subject}?", registry.url(), list_of(&versions));
         out.confirm(&question, args.confirm.yes)?;
         if !args.confirm.yes && targets()? != versions {
@@ -316,7 +330,9 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn compatibility(args: CompatibilityArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, global, reset) = (ctx.out, args.global, args.reset);
+    let out = ctx.out;
+    let global = args.global;
+    let reset = args.reset;
     let (subject, level) = match (args.subject.as_deref(), args.level.as_deref()) {
         (Some(_), Some(_)) if global => return Err(Failure::usage("--global takes no subject").into()),
         (level, _) if global => (None, level),
@@ -344,7 +360,8 @@ fn compatibility(args: CompatibilityArgs, ctx: &Context) -> anyhow::Result<()> {
 
 /// Fetches the last `count` versions. Most registries do not say whether a version is deleted, so the lists are compared.
 fn versions_of(registry: &RegistryClient, subject: &str, deleted: bool, count: usize) -> Result<Vec<SubjectVersion>, RegistryError> {
-    let (all, live) = (registry.versions(subject, deleted)?, live_versions(registry, subject)?);
+    let all = registry.versions(subject, deleted)?;
+    let live = live_versions(registry, subject)?;
     let fetch = |number: &i32| {
         Ok(SubjectVersion { deleted: !live.contains(number), ..registry.find_version(subject, Version::Number(*number), deleted)? })
     };

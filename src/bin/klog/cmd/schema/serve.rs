@@ -90,7 +90,8 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     } else {
         add_users(&mut config)?;
     }
-    (config.authorizes, config.read_only) = (args.authorize, args.read_only);
+    config.authorizes = args.authorize;
+    config.read_only = args.read_only;
     config.tls = https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
     check_authorize(&config, "")?;
     config.client.security.check_files()?;
@@ -167,7 +168,8 @@ impl EmbeddedRegistry {
         let mut config = server_config(client_config(ctx, broker)?);
         config.requires_auth |= broker.requires_authentication();
         add_users(&mut config)?;
-        (config.authorizes, config.read_only) = (args.registry_authorize, args.registry_read_only);
+        config.authorizes = args.registry_authorize;
+        config.read_only = args.registry_read_only;
         config.tls = https::load(args.registry_tls_cert.as_deref(), args.registry_tls_key.as_deref(), "registry-")?;
         check_authorize(&config, "registry-")?;
         // The other nodes may start much later, and the topic must not be created with fewer replicas because of that.

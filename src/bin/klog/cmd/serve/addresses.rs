@@ -62,7 +62,8 @@ pub fn apply_legacy(config: &mut ServerConfig, flags: &mut ClusterFlags, in_cont
 pub fn apply_container_defaults(config: &mut ServerConfig, flags: &mut ClusterFlags, ignored: &Ignored) {
     let voters = flags.peers.as_ref().filter(|voters| voters.keys().any(|id| *id != config.node_id));
     if !flags.has_listen && flags.internal_listen.is_none() {
-        (config.listen, flags.has_listen) = (format!("{}:{CLIENT_PORT}", wildcard_host()), true);
+        config.listen = format!("{}:{CLIENT_PORT}", wildcard_host());
+        flags.has_listen = true;
         // This is apache/kafka's default. The ZooKeeper-era images advertise an address that other containers can reach.
         if voters.is_none() && !ignored.has_zookeeper() {
             config.advertise.get_or_insert(Advertised { host: "localhost".to_owned(), port: CLIENT_PORT });

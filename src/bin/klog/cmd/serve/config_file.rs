@@ -54,7 +54,8 @@ fn apply_properties(
     let providers = Providers::take_from(&mut entries);
     let mut errors = Vec::new();
     for entry in entries {
-        let (key, variable) = (entry.key.as_str(), variables.and_then(|names| names.get(entry.line)));
+        let key = entry.key.as_str();
+        let variable = variables.and_then(|names| names.get(entry.line));
         let is_flag = variable.is_none() && (FLAGS.contains(&key) || key == "secret");
         let is_key =
             variable.is_some() || entry.has_printable_key() || key.starts_with("confluent.") || foreign_keys::is_of_absent_component(key);

@@ -23,7 +23,8 @@ pub fn plain_module(text: &str, listener: &str) -> Result<String, &'static str> 
     if tokens.iter().any(|token| ["\"", "'", "/"].contains(token)) {
         return Err("a quote or comment is not closed, or a path is not in quotes");
     }
-    let (mut sections, mut rest) = (std::collections::BTreeMap::new(), &tokens[..]);
+    let mut sections = std::collections::BTreeMap::new();
+    let mut rest = &tokens[..];
     while !rest.is_empty() {
         let end = rest.iter().position(|token| *token == "}").ok_or(SYNTAX)?;
         let ([name, "{", body @ ..], ["}", ";", next @ ..]) = rest.split_at(end) else { return Err(SYNTAX) };

@@ -100,7 +100,8 @@ async fn serve(
     out: Output,
     log: &Log,
 ) -> anyhow::Result<()> {
-    let (id, data) = (config.node_id, config.data.clone());
+    let id = config.node_id;
+    let data = config.data.clone();
     let mut server = tokio::select! {
         started = start(config) => started.map_err(start_error)?,
         // A node that is still waiting for the rest of its cluster must also exit cleanly.

@@ -91,8 +91,8 @@ pub fn load(args: &ServeArgs, environment: &Environment) -> anyhow::Result<(Serv
 /// Applies `listeners` and `advertised.listeners`. Flags with higher precedence keep their values for the first listener. In a cluster, the
 /// controller listener becomes the internal listener.
 fn apply_listeners(config: &mut ServerConfig, flags: &mut ClusterFlags) -> Result<(), Failure> {
-    let (bound, advertised) =
-        (Listeners::parse(&config.settings, "listeners")?, Listeners::parse(&config.settings, "advertised.listeners")?);
+    let bound = Listeners::parse(&config.settings, "listeners")?;
+    let advertised = Listeners::parse(&config.settings, "advertised.listeners")?;
     // A voter needs no controller listener in `listeners`, unless its voter address is that of a client listener.
     let voter_port = flags.peers.as_ref().and_then(|peers| peers.get(&config.node_id)?.rsplit(':').next());
     bound.check_controller(&config.settings, bound.clients.iter().any(|(_, address)| address.rsplit(':').next() == voter_port))?;
@@ -129,7 +129,8 @@ fn apply_listeners(config: &mut ServerConfig, flags: &mut ClusterFlags) -> Resul
         if !flags.has_listen
             && let Some(listen) = listen(first)?
         {
-            (config.listen, flags.has_listen) = (listen, true);
+            config.listen = listen;
+            flags.has_listen = true;
         }
     }
     for (name, _) in names {
@@ -256,7 +257,8 @@ mod tests {
     fn even_number_of_voters_cannot_found_a_quorum() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut config = ServerConfig { data: dir.path().to_owned(), ..ServerConfig::default() };
-        let (two, three) = (parse_voters("1@h:1,2@h:2").expect("two"), parse_voters("1@h:1,2@h:2,3@h:3").expect("three"));
+        let two = parse_voters("1@h:1,2@h:2").expect("two");
+        let three = parse_voters("1@h:1,2@h:2,3@h:3").expect("three");
         assert!(check_voters(&config, &three).is_ok());
         assert!(check_voters(&config, &two).expect_err("one of two").message.contains("cannot form a quorum of 2 voters"));
         config.node_id = BrokerId::new(4).expect("not negative");
@@ -432,8 +434,8 @@ mod tests {
             ("10.0.0.4:9093", Some("10.0.0.5:1"), "10.0.0.5:1", false),
             ("10.0.0.4:9093", Some("localhost:1"), "localhost:1", true),
         ] {
-            let (mut config, mut flags) =
-                (ServerConfig::default(), ClusterFlags { secret: Some("s".to_owned()), ..ClusterFlags::default() });
+            let mut config = ServerConfig::default();
+            let mut flags = ClusterFlags { secret: Some("s".to_owned()), ..ClusterFlags::default() };
             let values = [("internal-listen", Some(internal_listen)), ("listen", listen)];
             for (flag, value) in values.into_iter().filter_map(|(flag, value)| Some((flag, value?))) {
                 set_flag(&mut config, &mut flags, flag, value).expect("an address");

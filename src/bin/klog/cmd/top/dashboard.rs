@@ -198,7 +198,8 @@ impl Dashboard {
         };
         let Partitions { all_count, short_count, offline_count, .. } = self.partitions;
         let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
-        let (records, bytes) = (format_rate(self.records_per_second), format_byte_rate(self.bytes_per_second));
+        let records = format_rate(self.records_per_second);
+        let bytes = format_byte_rate(self.bytes_per_second);
         let all = count_of(all_count as u64, "partition");
         format!("{cluster}  {all}, {short_count} under-replicated{offline}  {records} records/s  {bytes}")
     }
@@ -461,7 +462,8 @@ pub mod tests {
 
     #[test]
     fn first_commit_does_not_count_towards_the_rate() {
-        let (before, mut now) = (sample(0, Vec::new(), &[("g", 0, 10)]), sample(1, Vec::new(), &[("g", 0, 15)]));
+        let before = sample(0, Vec::new(), &[("g", 0, 10)]);
+        let mut now = sample(1, Vec::new(), &[("g", 0, 15)]);
         now.groups.get_mut("g").unwrap().committed.insert(tp(1), Offset::new(50_000).unwrap());
         assert_eq!(GroupRow::new("g", before.groups.get("g"), &now.groups["g"], Some(1.0)).read_per_second, Some(5.0));
     }

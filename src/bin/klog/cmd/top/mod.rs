@@ -88,7 +88,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, interval) = (ctx.out, args.interval);
+    let out = ctx.out;
+    let interval = args.interval;
     if interval < INTERVAL_MIN {
         return Err(Failure::usage(format!("--interval must be at least {INTERVAL_MIN:?}")).into());
     }

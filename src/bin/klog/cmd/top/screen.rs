@@ -99,7 +99,8 @@ fn render(dashboard: &Dashboard, ui: &UiState, width: usize, height: usize) -> V
 }
 
 fn dashboard_lines(dashboard: &Dashboard, ui: &UiState, width: usize, height: usize) -> Vec<Line> {
-    let (view, plain) = (&ui.view, Style::new());
+    let view = &ui.view;
+    let plain = Style::new();
     // The title, the message and the key help take four rows. Topics get two thirds of what the nodes leave.
     let tables_height = height.saturating_sub(4);
     let nodes_height = tables_height.min(dashboard.nodes.len() + 2);
@@ -139,7 +140,8 @@ fn dashboard_lines(dashboard: &Dashboard, ui: &UiState, width: usize, height: us
 /// because a truncated number reads as a different number.
 fn table(size: (usize, usize), headers: &[&str], header_style: Style, rows: Vec<(Vec<String>, Style)>, scroll: &Scroll) -> Vec<Line> {
     let (width, height) = size;
-    let (all_count, space) = (rows.len(), height.saturating_sub(1));
+    let all_count = rows.len();
+    let space = height.saturating_sub(1);
     let window = scroll.window(all_count, if all_count <= space { space } else { space.saturating_sub(1) });
     let fitting = rows.into_iter().take(window.end).skip(window.start);
     let rows: Vec<(Vec<String>, Style)> = fitting.map(|(cells, style)| (cells.iter().map(|cell| visible(cell)).collect(), style)).collect();
@@ -176,7 +178,8 @@ fn fit_columns(ideal: &[usize], space: usize) -> Vec<usize> {
     let Some((names, others)) = ideal.split_first() else { return Vec::new() };
     let others_width: usize = others.iter().map(|width| SPACING + width).sum();
     let first = space.saturating_sub(others_width).max(space / 2).min(*names);
-    let (mut widths, mut remaining) = (vec![first], space - first);
+    let mut widths = vec![first];
+    let mut remaining = space - first;
     for (index, width) in others.iter().enumerate() {
         remaining = remaining.saturating_sub(SPACING);
         if *width > remaining {
@@ -194,7 +197,8 @@ fn elide(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.to_owned();
     }
-    let (head, tail) = (take_cells(&mut text.chars(), width / 2), take_cells(&mut text.chars().rev(), width.saturating_sub(1) / 2));
+    let head = take_cells(&mut text.chars(), width / 2);
+    let tail = take_cells(&mut text.chars().rev(), width.saturating_sub(1) / 2);
     head.chars().chain(['…']).chain(tail.chars().rev()).collect()
 }
 
@@ -274,7 +278,8 @@ mod tests {
         drop(command);
         let mut output = File::from(pty.master);
         let reader = std::thread::spawn(move || {
-            let (mut printed, mut bytes) = (Vec::new(), [0; 4096]);
+            let mut printed = Vec::new();
+            let mut bytes = [0; 4096];
             // Reading fails once every slave descriptor is closed.
             while let Ok(read @ 1..) = output.read(&mut bytes) {
                 printed.extend_from_slice(&bytes[..read]);
@@ -285,7 +290,8 @@ mod tests {
         assert_eq!(tcgetattr(&pty.slave).unwrap(), before);
         drop(pty.slave);
         let printed = reader.join().unwrap();
-        let (entered, restored) = (printed.find("\x1b[?1049h").unwrap(), printed.find("\x1b[?1049l").unwrap());
+        let entered = printed.find("\x1b[?1049h").unwrap();
+        let restored = printed.find("\x1b[?1049l").unwrap();
         assert!(
             printed.find("\x1b[?2004h").unwrap() < printed.find("\x1b[?2004l").unwrap(),
             "bracketed paste is enabled and then disabled: {printed:?}"

@@ -99,7 +99,10 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, path, prune, dry_run) = (ctx.out, args.file.as_str(), args.prune, args.confirm.dry_run);
+    let out = ctx.out;
+    let path = args.file.as_str();
+    let prune = args.prune;
+    let dry_run = args.confirm.dry_run;
     let declared = read(path)?;
     // An empty file is probably the output of a generator that failed.
     if prune && declared.is_empty() {

@@ -147,8 +147,8 @@ fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> 
         out.info("the config was changed, but the broker reports another value: it normalized the value or has not applied it yet");
     }
     for ConfigEntry { name, value, .. } in before.into_iter().flatten() {
-        let (was, now) =
-            (value.unwrap_or_default(), entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref()));
+        let was = value.unwrap_or_default();
+        let now = entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref());
         if !is_inactive(&entries, &name) && now.is_some_and(|now| retains_less(policy_of(&entries), &name, now, &was)) {
             out.info(format!("this change may soon delete existing records of topic '{topic}' ({name} was {was})"));
         }
@@ -169,7 +169,8 @@ fn show_plan(entries: &[ConfigEntry], out: Output, topic: &str, changes: &[Alter
             report.fail(json!({ "name": change.name }), unknown_config(topic, &change.name));
             continue;
         };
-        let (to, mut object) = (value_after(entry, &change.op), config_json(entry));
+        let to = value_after(entry, &change.op);
+        let mut object = config_json(entry);
         if !is_inactive(entries, &entry.name) && may_retain_less(policy_of(entries), entry, &change.op) {
             out.info(format!(
                 "this change might delete existing records of topic '{topic}' ({} is currently {})",

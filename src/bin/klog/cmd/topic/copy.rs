@@ -101,10 +101,14 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, txn, partitions, replicas) = (ctx.out, args.txn.as_deref(), args.partitions, args.replicas);
+    let out = ctx.out;
+    let txn = args.txn.as_deref();
+    let partitions = args.partitions;
+    let replicas = args.replicas;
     let overrides = || args.config.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
-    let (from, to) = (name(&args.from)?, name(&args.to)?);
+    let from = name(&args.from)?;
+    let to = name(&args.to)?;
     if from == to {
         return Err(Failure::usage("cannot copy a topic to itself").into());
     }
@@ -316,12 +320,13 @@ fn warn_lower_retention(session: &Session, source: &TopicInfo, (to, count): (&To
     let [sources, targets] = [from, to].map(|topic| try_describe(session.endpoint(), [topic]).pop().flatten().unwrap_or_default());
     // The limit applies per partition.
     let capacity = |entries, count: usize| Some(u128::from(value_in(entries, BYTES)?.parse::<u64>().ok()?) * count as u128);
-    let (source_capacity, target_capacity) =
-        (capacity(&sources, source.partitions.len()).unwrap_or(u128::MAX), capacity(&targets, count).unwrap_or(u128::MAX));
+    let source_capacity = capacity(&sources, source.partitions.len()).unwrap_or(u128::MAX);
+    let target_capacity = capacity(&targets, count).unwrap_or(u128::MAX);
     let is_smaller = target_capacity < source_capacity && !sources.is_empty() && policy_of(&targets).contains("delete");
     let lower = lower_limits(&targets, &sources).map(|(entry, ..)| entry.name.as_str()).filter(|name| !name.starts_with("retention."));
     for name in lower.chain(is_smaller.then_some(BYTES)).filter(|name| !explicit.contains(name)) {
-        let (value, partitions) = (value_in(&targets, name).unwrap_or_default(), count_of(count as u64, "partition"));
+        let value = value_in(&targets, name).unwrap_or_default();
+        let partitions = count_of(count as u64, "partition");
         out.warn(format!("target topic '{to}' has {name}={value} with {partitions} and may delete records that {from} retains"));
     }
 }

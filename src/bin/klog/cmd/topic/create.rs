@@ -60,7 +60,9 @@ fn run(args: CreateArgs, ctx: &Context) -> anyhow::Result<()> {
     if assign.is_some() && (partitions.is_some() || replicas.is_some()) {
         return Err(Failure::usage("--assign already sets the partition count and replication factor; omit -p and -r").into());
     }
-    let (out, assignment, configs) = (ctx.out, assign.unwrap_or_default(), BTreeMap::from_iter(config));
+    let out = ctx.out;
+    let assignment = assign.unwrap_or_default();
+    let configs = BTreeMap::from_iter(config);
     let topic =
         |name: &str| NewTopic { name: name.to_owned(), partitions, replicas, assignment: assignment.clone(), configs: configs.clone() };
     let topics: Vec<NewTopic> = args::unique(&names).into_iter().map(topic).collect();

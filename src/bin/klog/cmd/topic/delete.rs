@@ -35,7 +35,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, selector) = (ctx.out, TopicSelector::new(&args.topic, args.regex)?);
+    let out = ctx.out;
+    let selector = TopicSelector::new(&args.topic, args.regex)?;
     let session = Session::open_current(ctx)?;
     let (found, missing) = selector.find(&session, false)?;
     let names: Vec<TopicName> = found.iter().map(|topic| topic.name.clone()).collect();

@@ -56,7 +56,9 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, health, selector) = (ctx.out, args.health, TopicSelector::new(&args.topic, args.regex)?);
+    let out = ctx.out;
+    let health = args.health;
+    let selector = TopicSelector::new(&args.topic, args.regex)?;
     // Without a controller, dead brokers stay in the metadata and every partition looks healthy.
     let session = if health.is_some() { Session::open_current(ctx)? } else { Session::open(ctx)? };
     // Internal topics can be unhealthy too, and a pattern selects every topic that matches.
@@ -88,7 +90,8 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         let at = |offsets: &Offsets| offsets.get(&tp).copied().flatten();
         let ids = |ids: &[klog::types::BrokerId]| ids.iter().map(|id| id.get()).collect::<Vec<_>>();
-        let (leader, epoch) = (partition.leader.map(|id| id.get()), partition.epoch.map(|epoch| epoch.get()));
+        let leader = partition.leader.map(|id| id.get());
+        let epoch = partition.epoch.map(|epoch| epoch.get());
         objects.entry(topic.name.as_str()).or_default().push(json!({
             "partition": partition.index.get(), "leader": leader, "leader_epoch": epoch, "replicas": ids(&partition.replicas),
             "isr": ids(&partition.in_sync), "offline": ids(&partition.offline),
@@ -149,7 +152,8 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn reader_row(TopicReader { topic, info, lag }: &TopicReader) -> Vec<String> {
-    let (members, kind) = (or_dash(info.members_count()), info.kind.as_str().to_owned());
+    let members = or_dash(info.members_count());
+    let kind = info.kind.as_str().to_owned();
     vec![topic.to_string(), info.group.clone(), info.state.clone(), kind, members, or_dash(lag.value())]
 }
 
@@ -170,7 +174,8 @@ async fn offsets(session: &Session, tps: &[TopicPartition], spec: OffsetSpec, is
 /// Returns the configs of each topic, and the errors for topics that could not be described.
 fn configs(session: &Session, topics: &[TopicInfo]) -> anyhow::Result<(ByTopic<Vec<ConfigEntry>>, ByTopic<ClientError>)> {
     let resources: Vec<ConfigResource> = topics.iter().map(|topic| ConfigResource::topic(topic.name.as_str())).collect();
-    let (mut configs, mut errors) = (ByTopic::new(), ByTopic::new());
+    let mut configs = ByTopic::new();
+    let mut errors = ByTopic::new();
     for (resource, entries) in session.block_on(session.client.admin().describe_configs(&resources, false))? {
         match entries {
             Ok(entries) => _ = configs.insert(resource.name, entries),

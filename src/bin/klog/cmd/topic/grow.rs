@@ -45,7 +45,9 @@ pub fn command() -> Subcommand {
 
 fn run(args: GrowArgs, ctx: &Context) -> anyhow::Result<()> {
     let topic = TopicName::new(&args.topic).map_err(klog::client::ClientError::from)?;
-    let (out, dry_run, assignment) = (ctx.out, args.dry_run, args.assign.unwrap_or_default());
+    let out = ctx.out;
+    let dry_run = args.dry_run;
+    let assignment = args.assign.unwrap_or_default();
 
     let session = Session::open_current(ctx)?;
     let before = i32::try_from(session.block_on(session.client.refresh_topic(&topic, false))?.partitions.len())?;

@@ -45,7 +45,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, selector) = (ctx.out, TopicSelector::new(&args.topic, args.regex)?);
+    let out = ctx.out;
+    let selector = TopicSelector::new(&args.topic, args.regex)?;
     let session = Session::open(ctx)?;
     let (topics, missing) = selector.find(&session, args.internal)?;
     if args.names {
@@ -60,7 +61,8 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(out, "topics", &["topic", "partitions", "replicas", "records", "size"]);
     for topic in &topics {
         let replicas = reassignments.replication_factor(topic);
-        let (records, bytes) = (counts.get(&topic.name).copied(), sizes.get(&topic.name).copied());
+        let records = counts.get(&topic.name).copied();
+        let bytes = sizes.get(&topic.name).copied();
         let row = vec![
             topic.name.to_string(),
             topic.partitions.len().to_string(),
@@ -87,7 +89,8 @@ fn record_counts(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeM
     let all: Vec<TopicPartition> = topics.iter().filter(has_leaders).flat_map(partitions_of).collect();
     let request = |spec| all.iter().map(|tp| (tp.clone(), spec)).collect::<Vec<_>>();
     let admin = session.client.admin().within(DETAILS_TIMEOUT);
-    let (starts, ends) = (request(OffsetSpec::Earliest), request(OffsetSpec::Latest));
+    let starts = request(OffsetSpec::Earliest);
+    let ends = request(OffsetSpec::Latest);
     let responses = session.block_on(async {
         tokio::join!(admin.list_offsets(&starts, Isolation::ReadUncommitted), admin.list_offsets(&ends, Isolation::ReadUncommitted))
     });

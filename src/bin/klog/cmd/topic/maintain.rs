@@ -43,7 +43,8 @@ pub fn expire_command() -> Subcommand {
 }
 
 fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<()> {
-    let (out, name) = (ctx.out, TopicName::new(&args.topic).map_err(ClientError::from)?);
+    let out = ctx.out;
+    let name = TopicName::new(&args.topic).map_err(ClientError::from)?;
     let (verb, needed_policy) = if action == LogAction::Compact { ("compact", "compact") } else { ("expire", "delete") };
     let config = session::config(ctx)?;
     let Some(home) = config.local_cluster() else {
@@ -67,7 +68,9 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
     })?;
     let mut report = Report::new(out, "replicas", &["topic", "partition", "node", "start", "before", "after"]);
     for replica in &replicas {
-        let (partition, node, start) = (replica.tp.partition.get(), replica.node.get(), replica.start_offset);
+        let partition = replica.tp.partition.get();
+        let node = replica.node.get();
+        let start = replica.start_offset;
         let sizes = [replica.bytes_before, replica.bytes_after].map(format_size);
         report.add(
             [name.to_string(), partition.to_string(), node.to_string(), start.to_string()].into_iter().chain(sizes).collect(),

@@ -68,9 +68,11 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, filter) = (ctx.out, Filter::new(&args.filter, ctx)?);
+    let out = ctx.out;
+    let filter = Filter::new(&args.filter, ctx)?;
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
-    let (topic, to) = (name(&args.topic)?, args.to.as_deref().map(name).transpose()?);
+    let topic = name(&args.topic)?;
+    let to = args.to.as_deref().map(name).transpose()?;
     let session = connect(ctx)?;
     let params = RedriveParams {
         topic: topic.clone(),
@@ -99,7 +101,8 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     } else {
         let also_read = if plan.also_read.is_empty() { String::new() } else { format!(", reading {} too", list_of(&plan.also_read)) };
         session.confirm(&format!("Send {} from {topic}{also_read}?", count_of(plan.records(), "record")), args.confirm.yes)?;
-        let (shutdown, start_time) = (Shutdown::install(out)?, Instant::now());
+        let shutdown = Shutdown::install(out)?;
+        let start_time = Instant::now();
         let mut progress = out.progress("sent", Some(plan.records()), Unit::Records);
         outcome = plan.send(session.endpoint(), Some(shutdown.token.clone()), &mut |count| progress.set(count), &out)?;
         progress.clear();

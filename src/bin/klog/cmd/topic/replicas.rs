@@ -89,7 +89,9 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ReplicasArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, action, partitions) = (ctx.out, parse_action(&args)?, &args.partitions);
+    let out = ctx.out;
+    let action = parse_action(&args)?;
+    let partitions = &args.partitions;
     let selector = TopicSelector::new(&args.topic, args.regex)?;
     if selector.is_empty() && !matches!(action, Action::Show) {
         return Err(Failure::usage("no topic specified").hint("use 'klog topic replicas TOPIC -r N'").into());
@@ -228,7 +230,8 @@ fn confirm(session: &Session, question: &str, changes: &[ReplicaChange], yes: bo
 }
 
 fn execute(session: &Session, changes: &[ReplicaChange], args: &ReplicasArgs, report: &mut Report) -> anyhow::Result<()> {
-    let (out, timeout) = (session.out, args.timeout);
+    let out = session.out;
+    let timeout = args.timeout;
     if args.confirm.dry_run {
         changes.iter().for_each(|change| add_row(report, change, "would move"));
         return Ok(());

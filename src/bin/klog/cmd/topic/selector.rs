@@ -45,7 +45,8 @@ impl TopicSelector {
         let indexes = wanted.into_iter().flatten().filter(|_| by_name).filter_map(|number| PartitionIndex::new(*number));
         let missing = |(topic, partition): (&TopicInfo, PartitionIndex)| {
             let tp = topic.partition(partition).is_none().then(|| TopicPartition { topic: topic.name.clone(), partition })?;
-            let (name, error) = (tp.to_string(), ClientError::UnknownPartition { tp, partitions_count: topic.partitions.len() });
+            let name = tp.to_string();
+            let error = ClientError::UnknownPartition { tp, partitions_count: topic.partitions.len() };
             Some(Missing { name, failure: crate::error::classify(&error.into()) })
         };
         topics.iter().flat_map(|topic| indexes.clone().map(move |index| (topic, index))).filter_map(missing).collect()

@@ -46,7 +46,9 @@ fn parse_first_offset(text: &str) -> Result<OffsetExpr, Failure> {
 }
 
 fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, topic, position) = (ctx.out, args.topic.as_str(), args.offset);
+    let out = ctx.out;
+    let topic = args.topic.as_str();
+    let position = args.offset;
     let session = Session::open(ctx)?;
     let tps = session.partitions(topic, args.partitions.as_ref())?;
     if tps.iter().any(|tp| tp.topic.is_internal()) {
@@ -105,7 +107,8 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
     if targets.is_empty() {
         return report.finish();
     }
-    let (records, partitions) = (count_of(total.unsigned_abs(), "record"), count_of(targets.len() as u64, "partition"));
+    let records = count_of(total.unsigned_abs(), "record");
+    let partitions = count_of(targets.len() as u64, "partition");
     session.confirm_for_topics(&format!("Delete {records} from {partitions}?"), args.confirm.yes || total == 0, &[topic].into())?;
     let request: Vec<(TopicPartition, Option<Offset>)> = targets.into_iter().map(|(tp, to)| (tp, Some(to))).collect();
     for (tp, outcome) in session.block_on(session.client.admin().delete_records(&request))? {

@@ -78,7 +78,8 @@ fn abort_ids(ids: &[String], flags: ConfirmArgs, ctx: &Context) -> anyhow::Resul
             report.add(vec![id.clone(), "would be aborted".into()], json!({ "transactional_id": id, "aborted": false, "found": state }));
         }
     } else if !open.is_empty() {
-        let (names, yes) = (open.iter().map(|info| info.id.as_str()).collect::<Vec<_>>().join(", "), flags.yes);
+        let names = open.iter().map(|info| info.id.as_str()).collect::<Vec<_>>().join(", ");
+        let yes = flags.yes;
         session.confirm(&format!("Abort the open transactions of {names} and fence their producers?"), yes)?;
         for info @ TransactionInfo { id, .. } in &open {
             match abort(&session, info, yes) {

@@ -31,7 +31,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, patterns) = (ctx.out, args.regex.then(|| id_patterns(&args.id, true)).transpose()?);
+    let out = ctx.out;
+    let patterns = args.regex.then(|| id_patterns(&args.id, true)).transpose()?;
     let session = Session::open(ctx)?;
     let (ids, missing): (Vec<String>, _) = match patterns {
         Some(patterns) => {
@@ -85,7 +86,8 @@ fn open_for(info: &TransactionInfo) -> Option<Duration> {
 
 /// Formats a duration with two significant units, such as `950ms`, `12.3s`, `5m10s` or `2d4h`.
 fn format_duration(duration: Duration) -> String {
-    let (seconds, ms) = (duration.as_secs(), duration.subsec_millis());
+    let seconds = duration.as_secs();
+    let ms = duration.subsec_millis();
     match seconds {
         0 => format!("{ms}ms"),
         1..60 => format!("{seconds}.{}s", ms / 100),

@@ -51,7 +51,8 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: HangingArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, selector) = (ctx.out, TopicSelector::new(&args.topic, args.regex)?);
+    let out = ctx.out;
+    let selector = TopicSelector::new(&args.topic, args.regex)?;
     let session = Session::open(ctx)?;
     session.prefer_current();
     let (tps, missing) = select_partitions(&session, &selector, args.partitions.as_ref())?;

@@ -48,7 +48,8 @@ fn parse_producer_id(text: &str) -> Result<ProducerId, InvalidValue> {
 }
 
 fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, patterns) = (ctx.out, id_patterns(&args.id, args.regex)?);
+    let out = ctx.out;
+    let patterns = id_patterns(&args.id, args.regex)?;
     let filter = TransactionFilter { states: args.state, producer_ids: args.producer_id, open_longer_than: args.longer_than };
     let session = Session::open(ctx)?;
     let (found, missing) = find(&session, &patterns, &filter)?;

@@ -93,7 +93,8 @@ fn delete_command() -> Subcommand {
 }
 
 fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, users) = (ctx.out, Vec::from_iter(args::unique(&args.user).into_iter().map(str::to_owned)));
+    let out = ctx.out;
+    let users = Vec::from_iter(args::unique(&args.user).into_iter().map(str::to_owned));
     let session = Session::open(ctx)?;
     let mut report = Report::new(out, "users", &["user", "mechanism", "iterations"]);
     for (user, credentials) in session.block_on(session.client.admin().describe_users(&users))? {
@@ -112,7 +113,9 @@ fn add_row(report: &mut Report, user: &str, existing: ScramCredential) {
 
 /// Sets a password. The user must not exist if `is_new` is set, and must exist otherwise.
 fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
-    let (out, user, iterations) = (ctx.out, args.user.as_str(), args.iterations);
+    let out = ctx.out;
+    let user = args.user.as_str();
+    let iterations = args.iterations;
     if let Some(name) = user.strip_prefix("User:").filter(|_| is_new) {
         let failure = Failure::usage(format!("invalid user name '{user}': the 'User:' prefix is only for ACL principals"));
         return Err(failure.hint(format!("run: klog user create {}", shell_quote(name))).into());
@@ -144,7 +147,9 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
 }
 
 fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, users, only) = (ctx.out, args::unique(&args.user), args.mechanism);
+    let out = ctx.out;
+    let users = args::unique(&args.user);
+    let only = args.mechanism;
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
     let dry_run = args.confirm.dry_run;
@@ -175,7 +180,8 @@ fn mechanism_parser() -> impl TypedValueParser<Value = Mechanism> {
 }
 
 fn parse_iterations(text: &str) -> Result<i32, InvalidValue> {
-    let (min, max) = (Mechanism::ITERATIONS_MIN, Mechanism::ITERATIONS_MAX);
+    let min = Mechanism::ITERATIONS_MIN;
+    let max = Mechanism::ITERATIONS_MAX;
     Some(args::integer(text)?)
         .filter(|count| (min..=max).contains(count))
         .ok_or_else(|| InvalidValue::new(format!("expected {min} to {max}")))

@@ -169,7 +169,8 @@ pub async fn handle_forwarded(cx: &Context, request: ForwardRequest) -> ForwardR
     }
     let sent = Some((request.request, request.earlier_count)).filter(|(request, _)| *request != Uuid::ZERO);
     let user = if request.user.is_empty() { cx.user.clone() } else { request.user.into() };
-    let (client_host, inside) = (request.client_host.into(), request.trusted);
+    let client_host = request.client_host.into();
+    let inside = request.trusted;
     let cx = Arc::new(Context { user, client_host, inside, peer: None, via: cx.peer, sent, ..cx.clone() });
     let encoded = handle_locally(&cx, request.frame).await;
     if node.quorum.roles.role() != role {

@@ -55,7 +55,8 @@ impl Interception {
 
     #[cold]
     fn examine(cx: &Arc<Context>, responder: Responder, body: &Reader) -> Option<Box<Interception>> {
-        let (api, rules) = (responder.api, cx.node.interceptor.rules());
+        let api = responder.api;
+        let rules = cx.node.interceptor.rules();
         let layout = layout_of(api).filter(|_| !cx.inside && *cx.client_id != *LAUNCHER_CLIENT_ID)?;
         let may_match = |filter: &Filter| filter.matches_header(cx.node.id().get(), api, &cx.client_id);
         let may_fire = |it: &&Arc<StoredFault>| may_match(&it.fault.filter) && it.fault.action.applies_to(api) && it.is_active();
@@ -99,7 +100,8 @@ impl Interception {
 
     /// Fires a fault if it matches and its count allows. `remaining` has the targets whose outcome no older fault has decided.
     fn try_fault(&mut self, stored: &Arc<StoredFault>, remaining: &mut Vec<Target>) {
-        let (filter, action) = (&stored.fault.filter, stored.fault.action);
+        let filter = &stored.fault.filter;
+        let action = stored.fault.action;
         let candidates = if matches!(action, Action::Delay(_) | Action::Throttle(_)) { &self.targets } else { &*remaining };
         if self.has_fired(Action::Disconnect) || !candidates.iter().any(|target| filter.matches(target)) || !stored.fire() {
             return;
@@ -154,7 +156,8 @@ impl Interception {
         if self.has_fired(Action::Disconnect) {
             return Err(Close);
         }
-        let (mut own, mut rest) = (ResponseBuffer::default(), None);
+        let mut own = ResponseBuffer::default();
+        let mut rest = None;
         if !self.errors.0.is_empty() {
             let Walk { has_failed, has_rest, rest: body, response, .. } = self.walk(None)?;
             if has_failed && !has_rest {
@@ -218,7 +221,8 @@ impl Interception {
             response.error_code = amended.first_error_code();
         }
         response.throttle(throttle_ms);
-        (self.result, self.has_records) = (Some(response.error_code.map_or(ErrorCode::None, ErrorCode::from)), response.has_records);
+        self.result = Some(response.error_code.map_or(ErrorCode::None, ErrorCode::from));
+        self.has_records = response.has_records;
         Ok(response)
     }
 

@@ -66,28 +66,35 @@ pub fn begin(
                 let filter = serde_json::from_str::<FaultSpec>(&filter).ok().and_then(|spec| spec.filter().ok()).ok_or(Close)?;
                 connection.trace = cx.node.interceptor.attach(filter, shows_all);
             }
-            let (trace, cx) = (Arc::clone(&connection.trace.as_ref().ok_or(Close)?.trace), cx.clone());
+            let trace = Arc::clone(&connection.trace.as_ref().ok_or(Close)?.trace);
+            let cx = cx.clone();
             let wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
             Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &trace.take(wait).await)) })))
         }
         Api::Raft => receive(cx, responder.decode(cx, body)?).map(|()| Reply::Done),
         Api::Control => {
-            let (peer, request, cx) = (cx.peer.ok_or(Close)?, responder.decode(cx, body)?, cx.clone());
+            let peer = cx.peer.ok_or(Close)?;
+            let request = responder.decode(cx, body)?;
+            let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
                 let response = handle_control(&cx.node.controller_client, peer, request).await.ok_or(Close)?;
                 Ok(encode(&cx, responder, &response))
             })))
         }
         Api::Forward => {
-            let (request, cx) = (responder.decode(cx, body)?, cx.clone());
+            let request = responder.decode(cx, body)?;
+            let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &forward::handle_forwarded(&cx, request).await)) })))
         }
         Api::ShareState => {
-            let (request, cx) = (responder.decode(cx, body)?, cx.clone());
+            let request = responder.decode(cx, body)?;
+            let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &cx.node.share_service.handle(request).await)) })))
         }
         Api::BrokerReport => {
-            let (peer, request, cx) = (cx.peer.ok_or(Close)?, responder.decode(cx, body)?, cx.clone());
+            let peer = cx.peer.ok_or(Close)?;
+            let request = responder.decode(cx, body)?;
+            let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
                 Ok(encode(&cx, responder, &cx.node.controller_client.handle_report(peer, &request).await))
             })))
@@ -98,7 +105,8 @@ pub fn begin(
             Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &cx.node.elections().describe_logs(&request).await)) })))
         }
         Api::MaintainLogs => {
-            let (request, cx) = (responder.decode(cx, body)?, cx.clone());
+            let request = responder.decode(cx, body)?;
+            let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &k30009_maintain_logs::handle(&cx.node, request).await)) })))
         }
         Api::QuorumReport => {

@@ -118,7 +118,8 @@ mod tests {
         let table = node.partitions.table();
         let topic = table.topic(OFFSETS_TOPIC);
         let offset = to_commit(topic, 0, 7, -1, None).expect("is there");
-        let (mut before, present) = (offset.clone(), offset.committed.topic_id);
+        let mut before = offset.clone();
+        let present = offset.committed.topic_id;
         before.committed.topic_id = Some(Uuid::from_random([1; 16]));
         let offsets = vec![before, offset];
         let commit = CommitOffsets {

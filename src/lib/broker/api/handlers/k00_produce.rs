@@ -119,8 +119,10 @@ pub fn begin(
         let denied = txn_denied.or_else(|| named.and_then(|named| cx.may(AclOperation::Write, AclResource::Topic(named)).err()));
         let mut results = Vec::with_capacity(partitions.len());
         for data in partitions {
-            let (index, none) = (data.index, Bytes::new());
-            let (partition_ref, records) = ((name.as_str(), topic_id, index), data.records.bytes().unwrap_or(&none));
+            let index = data.index;
+            let none = Bytes::new();
+            let partition_ref = (name.as_str(), topic_id, index);
+            let records = data.records.bytes().unwrap_or(&none);
             let position = ResultPosition { topic: progress.response.responses.len(), partition: results.len() };
             let injected = coalescer.injected.of_partition(&name, topic_id, index);
             let result = match (params, injected.or(denied)) {
@@ -261,7 +263,9 @@ async fn validate_offloaded(
 ) -> Resume {
     let OffloadedBatch { position, partition, records, is_large } = offloaded;
     let check = |work_bytes_max| {
-        let (own, checked, rules) = (Arc::clone(&cx), records.clone(), partition.rules());
+        let own = Arc::clone(&cx);
+        let checked = records.clone();
+        let rules = partition.rules();
         move || {
             let began = Instant::now();
             let valid = validate_within(&checked, &validation_config(params.version, &rules), own.node.clock().wall(), work_bytes_max);
@@ -310,7 +314,8 @@ async fn verify_transaction(cx: Arc<Context>, responder: Responder, params: Prod
     }
     let partitions: Vec<_> =
         unverified.iter().map(|opening| (Arc::clone(&opening.partition), opening.batch.header.base_sequence)).collect();
-    let (transactional_id, by) = (progress.transactional_id.as_deref().unwrap_or_default(), ProducerStamp { id, epoch, base_sequence: 0 });
+    let transactional_id = progress.transactional_id.as_deref().unwrap_or_default();
+    let by = ProducerStamp { id, epoch, base_sequence: 0 };
     let proofs = cx.node.txn_service.verify_transaction(mode, transactional_id, by, &partitions).await;
     Box::new(move |out, coalescer| {
         for (UnverifiedBatch { position, partition, batch }, proof) in unverified.into_iter().zip(proofs) {

@@ -216,7 +216,8 @@ pub fn begin(
     // A client must not receive records long after its SASL session has expired.
     let session_ms = if cx.inside { None } else { cx.node.settings().connections_reauth_ms_max };
     let deadline = now.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0).min(session_ms.unwrap_or(u64::MAX)));
-    let (cx, unknown) = (Arc::clone(cx), attempt.unknown());
+    let cx = Arc::clone(cx);
+    let unknown = attempt.unknown();
     Ok(Reply::Pending(Box::pin(async move { Ok(responder.encode(&cx, fetch.wait(deadline, unknown).await)) })))
 }
 
@@ -309,7 +310,9 @@ impl Fetch {
     /// quota while this one waits.
     fn check_quota(&mut self) {
         if self.cx.node.quotas.has_read_too_much(&self.cx, self.cx.node.clock().tick()) {
-            (self.is_over_quota, self.bytes_min, self.bytes_max) = (true, 0, 0);
+            self.is_over_quota = true;
+            self.bytes_min = 0;
+            self.bytes_max = 0;
         }
     }
 
@@ -320,7 +323,8 @@ impl Fetch {
         let may_get_records = self.context.round.as_ref().is_some_and(|round| round.has_idle);
         let mut attempt =
             ReadAttempt { results, bytes_len: 0, is_urgent: false, may_get_records, throttled_len: 0, on_disk: Vec::new(), on_disk_len: 0 };
-        let (throttle, mut files_count) = (self.throttle(), 0);
+        let throttle = self.throttle();
+        let mut files_count = 0;
         for (topic, requested) in partitions {
             let mut is_throttled = false;
             let result = match self.find(table, topic, requested.partition) {
@@ -335,7 +339,8 @@ impl Fetch {
                     is_throttled = throttle.as_ref().is_some_and(|throttle| partition.is_throttled(self.cx.node.id(), throttle.follower));
                     let is_held_back = is_throttled && throttle.as_ref().is_some_and(|throttle| throttle.is_exceeded);
                     if is_held_back || (files_count + attempt.on_disk.len() >= FILES_WHILE_SHORT_MAX && DESCRIPTORS.are_very_short()) {
-                        (params.bytes_max, params.first_batch_always) = (0, false);
+                        params.bytes_max = 0;
+                        params.first_batch_always = false;
                     }
                     match self.attempt_read(partition, params, CompactionReport::decode(requested.replica_directory_id), &mut attempt) {
                         Ok((fetched, compaction)) => match self.preferred_replica(partition, requested.fetch_offset) {
@@ -396,7 +401,8 @@ impl Fetch {
     /// sync, be in that rack and have the offset, or it would send the consumer back.
     fn preferred_replica(&self, partition: &Partition, at: i64) -> Option<BrokerId> {
         let rack = self.rack.as_ref().filter(|_| self.reader == Reader::Consumer)?;
-        let (me, image) = (self.cx.node.id(), self.cx.node.image());
+        let me = self.cx.node.id();
+        let image = self.cx.node.image();
         let known = image.topic_by_id(partition.topic_id())?.partition(partition.tp().partition)?;
         let is_near = |id: &BrokerId| image.broker(*id).is_some_and(|broker| broker.is_active() && broker.rack.as_ref() == Some(rack));
         if known.leader != Some(me) || is_near(&me) {
@@ -456,7 +462,8 @@ impl Fetch {
 
     /// For a request without a session, registers one watch on all partitions. It lasts until it is dropped.
     fn watch_all(&self, waiter: &Arc<Waiter>) -> Arc<Watch> {
-        let (table, watch) = (self.cx.node.partitions.table(), waiter.watch(0));
+        let table = self.cx.node.partitions.table();
+        let watch = waiter.watch(0);
         let watched =
             deduplicate(self.context.wanted.iter().filter_map(|(topic, requested)| self.find(&table, topic, requested.partition).ok()));
         watched.iter().for_each(|partition| partition.watch(self.reader, &watch));
@@ -466,14 +473,16 @@ impl Fetch {
     /// Retries whenever a partition changes, and responds with what is available at the deadline. `unknown` comes from the first attempt.
     async fn wait(mut self, deadline: Tick, mut unknown: BTreeSet<usize>) -> WithRecords<FetchResponse> {
         let waiter = self.context.round.as_ref().map_or_else(Arc::default, |round| Arc::clone(&round.waiter));
-        let (cx, mut parked) = (Arc::clone(&self.cx), None);
+        let cx = Arc::clone(&self.cx);
+        let mut parked = None;
         if let Reader::Replica(follower) = &mut self.reader {
             follower.look = ReadPhase::Again;
             parked = Some(cx.node.partitions.replication().parked.park(follower.id, &waiter));
         }
         let _watch = self.context.round.is_none().then(|| self.watch_all(&waiter));
         let timer = tokio::time::sleep(Duration::from_millis(deadline.ms_since(self.cx.node.clock().tick())));
-        let (mut timer, mut was_woken) = (std::pin::pin!(timer), false);
+        let mut timer = std::pin::pin!(timer);
+        let mut was_woken = false;
         loop {
             let FetchContext { round, wanted: partitions, .. } = &mut self.context;
             let may_wait =
@@ -514,7 +523,8 @@ impl Fetch {
         }
         let FetchContext { kind, wanted: partitions, round } = self.context;
         let round = round.map(|round| (round, attempt.results.iter().map(PartitionResult::is_drained).collect::<Vec<_>>()));
-        let (mut slices, mut copied) = (Vec::new(), 0);
+        let mut slices = Vec::new();
+        let mut copied = 0;
         let mut results = Vec::with_capacity(partitions.len());
         let mut leaders = BTreeSet::new();
         let mut records_of = |slice: FileSlice| {
@@ -630,7 +640,8 @@ mod tests {
 
     #[test]
     fn repeated_partition_is_watched_once() {
-        let (a, b) = (Arc::new(0), Arc::new(0));
+        let a = Arc::new(0);
+        let b = Arc::new(0);
         assert_eq!(deduplicate([&a, &b, &a, &a, &b].into_iter()).len(), 2);
     }
 }

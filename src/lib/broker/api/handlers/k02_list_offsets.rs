@@ -59,7 +59,8 @@ pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> 
         (_, 1) => Visibility::Client(Isolation::Committed),
         (_, _) => Visibility::Client(Isolation::Uncommitted),
     };
-    let (mut once, mut twice) = (BTreeSet::new(), BTreeSet::new());
+    let mut once = BTreeSet::new();
+    let mut twice = BTreeSet::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
             // The index comes first, because it is cheaper to compare than a long name.

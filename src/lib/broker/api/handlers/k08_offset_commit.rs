@@ -18,7 +18,8 @@ const MISSING_GROUPS_FROM: i16 = 9;
 pub async fn handle(cx: &Context, version: i16, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let table = cx.node.partitions.table();
     let mut topics = Vec::with_capacity(request.topics.len());
-    let (mut offsets, mut positions) = (Vec::new(), Vec::new());
+    let mut offsets = Vec::new();
+    let mut positions = Vec::new();
     let group_denied = cx.may(AclOperation::Read, AclResource::Group(&request.group_id)).err();
     for (at, requested) in request.topics.into_iter().enumerate() {
         let topic = if version < IDS_FROM { table.topic(&requested.name) } else { table.topic_by_id(requested.topic_id) };
@@ -31,7 +32,8 @@ pub async fn handle(cx: &Context, version: i16, request: OffsetCommitRequest) ->
         let (topic, unknown) = denied.map_or((topic, unknown), |code| (None, code));
         let mut partitions = Vec::with_capacity(requested.partitions.len());
         for (nth, partition) in requested.partitions.iter().enumerate() {
-            let (index, metadata) = (partition.partition_index, partition.committed_metadata.as_deref());
+            let index = partition.partition_index;
+            let metadata = partition.committed_metadata.as_deref();
             partitions.push(ResponsePartition { partition_index: index, error_code: unknown.code() });
             if let Some(offset) = to_commit(topic, index, partition.committed_offset, partition.committed_leader_epoch, metadata) {
                 positions.push((at, nth));

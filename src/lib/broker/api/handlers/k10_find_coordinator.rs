@@ -50,7 +50,8 @@ async fn find(cx: &Context, key_type: i8, key: &str) -> Result<BrokerId, ErrorCo
 
 fn found(cx: &Context, node: BrokerId, key: String) -> ResponseCoordinator {
     let Some((host, port)) = cx.address_of(node, &cx.node.image()) else { return not_found(key, ErrorCode::CoordinatorNotAvailable) };
-    let (error_code, error_message) = (ErrorCode::None.code(), Some(String::new()));
+    let error_code = ErrorCode::None.code();
+    let error_message = Some(String::new());
     ResponseCoordinator { key, node_id: node.get(), host, port: port.into(), error_code, error_message }
 }
 

@@ -25,7 +25,8 @@ pub async fn handle(cx: &Context, version: i16, request: LeaveGroupRequest) -> L
     let leaving = members
         .iter()
         .map(|one| LeavingMember { member: member(&one.member_id), instance: one.group_instance_id.as_deref().map(InstanceId::new) });
-    let (group, leaving) = (request.group_id, leaving.collect());
+    let group = request.group_id;
+    let leaving = leaving.collect();
     let results = match submit!(cx, &group, Leave, |ticket| Event::Leave(ticket, group.as_str().into(), leaving)) {
         Ok(Ok(results)) => results,
         Ok(Err(error)) => return failed(to_wire::group(error)),

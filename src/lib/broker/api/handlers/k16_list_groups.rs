@@ -19,7 +19,8 @@ const SHARE: &str = "share";
 /// Lists the groups that match the state and type filters. Filters are case-insensitive, and an empty one matches all.
 pub async fn handle(cx: &Context, _version: i16, request: ListGroupsRequest) -> ListGroupsResponse {
     let lower = |words: &[String]| words.iter().map(|word| word.to_ascii_lowercase()).collect::<BTreeSet<_>>();
-    let (types, states) = (lower(&request.types_filter), lower(&request.states_filter));
+    let types = lower(&request.types_filter);
+    let states = lower(&request.states_filter);
     let matches = |filter: &BTreeSet<String>, word: &str| filter.is_empty() || filter.contains(&word.to_ascii_lowercase());
     let may_list_all = cx.has_right(AclOperation::Describe, AclResource::Cluster);
     let is_listed = |id: &str, kind: &str, state: &str| {

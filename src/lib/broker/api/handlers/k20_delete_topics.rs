@@ -20,7 +20,8 @@ const QUOTA_ERROR_FROM: i16 = 5;
 
 /// Deletes topics by name or by id.
 pub async fn handle(cx: &Context, version: i16, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
-    let (mut keys, mut responses) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut responses = Vec::new();
     keys.extend(request.topic_names.into_iter().map(TopicKey::Name));
     for topic in request.topics {
         match topic {

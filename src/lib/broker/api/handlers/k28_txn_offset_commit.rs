@@ -21,7 +21,8 @@ const ADDING_VERSION: i16 = 5;
 pub async fn handle(cx: &Context, version: i16, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
     let table = cx.node.partitions.table();
     let mut topics = Vec::with_capacity(request.topics.len());
-    let (mut offsets, mut positions) = (Vec::new(), Vec::new());
+    let mut offsets = Vec::new();
+    let mut positions = Vec::new();
     let may_write = cx.may(AclOperation::Write, AclResource::Transaction(&request.transactional_id));
     let request_denied = may_write.and_then(|()| cx.may(AclOperation::Read, AclResource::Group(&request.group_id))).err();
     for (at, requested) in request.topics.iter().enumerate() {
@@ -30,7 +31,8 @@ pub async fn handle(cx: &Context, version: i16, request: TxnOffsetCommitRequest)
         let unknown = denied.unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
         let mut partitions = Vec::with_capacity(requested.partitions.len());
         for (nth, partition) in requested.partitions.iter().enumerate() {
-            let (index, metadata) = (partition.partition_index, partition.committed_metadata.as_deref());
+            let index = partition.partition_index;
+            let metadata = partition.committed_metadata.as_deref();
             partitions.push(ResponsePartition { partition_index: index, error_code: unknown });
             if let Some(offset) = to_commit(topic, index, partition.committed_offset, partition.committed_leader_epoch, metadata) {
                 positions.push((at, nth));

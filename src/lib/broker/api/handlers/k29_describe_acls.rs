@@ -38,7 +38,8 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeAclsRequest) -
     };
     let mut resources: Vec<ResponseResource> = Vec::new();
     for acl in cx.node.image().access().acls.find(&filter) {
-        let (resource_type, pattern_type) = (acl.kind.number(), acl.pattern.number());
+        let resource_type = acl.kind.number();
+        let pattern_type = acl.pattern.number();
         let is_same = |last: &&mut ResponseResource| {
             last.resource_type == resource_type && last.pattern_type == pattern_type && last.resource_name == acl.name
         };

@@ -35,7 +35,8 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
     }
     let table = node.partitions.table();
     if request.action == CHECKPOINT {
-        let (checkpoint, supervisor) = (move || table.partitions().for_each(|replica| replica.checkpoint()), node.tasks.supervisor());
+        let checkpoint = move || table.partitions().for_each(|replica| replica.checkpoint());
+        let supervisor = node.tasks.supervisor();
         supervisor.spawn_blocking("a checkpoint", checkpoint).await;
         node.partitions.checkpoint_offsets().await;
         return Ok(Vec::new());
@@ -114,7 +115,8 @@ async fn run_blocking(
     replica: &Arc<Partition>,
     work: impl FnOnce(&Partition, WallMs) -> Result<(), LogError> + Send + 'static,
 ) -> Result<(), String> {
-    let (replica, now) = (replica.clone(), node.clock.wall());
+    let replica = replica.clone();
+    let now = node.clock.wall();
     let done = node.tasks.supervisor().spawn_blocking("log maintenance", move || work(&replica, now)).await;
     done.ok_or("it is shutting down")?.map_err(|error| error.to_string())
 }
@@ -142,7 +144,8 @@ fn first_unstable(replica: &Partition) -> Option<Offset> {
 }
 
 fn describe(replica: &Partition) -> Option<ResponsePartition> {
-    let (index, is_leader) = (replica.tp().partition.get(), replica.marks(None).is_ok());
+    let index = replica.tp().partition.get();
+    let is_leader = replica.marks(None).is_ok();
     replica.with_log(|log| ResponsePartition {
         index,
         is_leader,

@@ -28,7 +28,8 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeLogDirsRequest
     });
     let mut topics: BTreeMap<String, Vec<ResponsePartition>> = BTreeMap::new();
     for partition in table.partitions() {
-        let (name, index) = (partition.tp().topic.as_str(), partition.tp().partition.get());
+        let name = partition.tp().topic.as_str();
+        let index = partition.tp().partition.get();
         if requested.as_ref().is_some_and(|requested| !requested.contains(&(name, index))) {
             continue;
         }

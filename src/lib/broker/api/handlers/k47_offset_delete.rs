@@ -16,7 +16,9 @@ pub async fn handle(cx: &Context, _version: i16, request: OffsetDeleteRequest) -
         return failed(code);
     }
     let table = cx.node.partitions.table();
-    let (mut topics, mut targets, mut positions) = (Vec::new(), Vec::new(), Vec::new());
+    let mut topics = Vec::new();
+    let mut targets = Vec::new();
+    let mut positions = Vec::new();
     for (at, requested) in request.topics.into_iter().enumerate() {
         let denied = cx.may(AclOperation::Read, AclResource::Topic(&requested.name)).err();
         let topic = table.topic(&requested.name).filter(|_| denied.is_none());

@@ -21,7 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Describes each transactional id that this node coordinates.
 pub async fn handle(cx: &Context, _version: i16, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
-    let (mut response, until) = (DescribeTransactionsResponse::default(), Instant::now() + UNDECIDED_MAX);
+    let mut response = DescribeTransactionsResponse::default();
+    let until = Instant::now() + UNDECIDED_MAX;
     for id in once(request.transactional_ids, String::clone) {
         let found = match cx.may(AclOperation::Describe, AclResource::Transaction(&id)) {
             Err(code) => Err(code),

@@ -31,7 +31,8 @@ pub async fn handle(cx: &Context, version: i16, request: ConsumerGroupHeartbeatR
     {
         return ConsumerGroupHeartbeatResponse { error_code: code.code(), ..ConsumerGroupHeartbeatResponse::default() };
     }
-    let (group, epoch) = (request.group_id.clone(), request.member_epoch);
+    let group = request.group_id.clone();
+    let epoch = request.member_epoch;
     let beat = Box::new(heartbeat(cx, version, request));
     let (error, message) = match submit!(cx, &group, Beat, |ticket| Event::Beat(ticket, beat)) {
         Ok(Ok(reply)) => return response(reply, epoch),

@@ -125,7 +125,8 @@ struct Attempt {
 
 impl Fetch<'_> {
     async fn run(&mut self, wait_ms: u64) {
-        let (cx, waiter) = (self.session.cx, Arc::<Waiter>::default());
+        let cx = self.session.cx;
+        let waiter = Arc::<Waiter>::default();
         let (mut partitions, began, mut watch) = (self.enqueue(&waiter), cx.node.clock().tick(), None);
         loop {
             let now = cx.node.clock().tick();
@@ -271,7 +272,10 @@ impl Fetch<'_> {
     }
 
     fn into_response(mut self) -> WithRecords<ShareFetchResponse> {
-        let (cx, mut slices, mut copied_len, mut redirects) = (self.session.cx, Vec::new(), 0, Redirects::default());
+        let cx = self.session.cx;
+        let mut slices = Vec::new();
+        let mut copied_len = 0;
+        let mut redirects = Redirects::default();
         for (id, slice) in std::mem::take(&mut self.slices) {
             match response_records(&slice, &mut slices, &mut copied_len) {
                 Ok(records) => self.results.entry(id).or_default().records = records,

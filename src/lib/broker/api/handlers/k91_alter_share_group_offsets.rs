@@ -25,7 +25,8 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterShareGroupOffsets
 async fn alter(cx: &Context, request: AlterShareGroupOffsetsRequest) -> Result<Vec<ResponseTopic>, Failure> {
     let id = &request.group_id;
     cx.may(AclOperation::Read, AclResource::Group(id))?;
-    let (mut offsets, mut responses) = (BTreeMap::new(), Vec::new());
+    let mut offsets = BTreeMap::new();
+    let mut responses = Vec::new();
     for topic in request.topics {
         let found = readable_topic(cx, &topic.topic_name);
         let partitions = topic.partitions.into_iter().map(|RequestPartition { partition_index, start_offset }| {

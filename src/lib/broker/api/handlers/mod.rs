@@ -109,7 +109,8 @@ fn once<T, K: Ord>(requested: Vec<T>, named: impl Fn(&T) -> K) -> impl Iterator<
 
 /// Like [`once`], for entries that have contents, such as a topic's partitions: `merge` adds each repeat to the first entry of its name.
 fn merged<T, K: Ord>(entries: Vec<T>, name_of: impl Fn(&T) -> K, merge: impl Fn(&mut T, T)) -> std::vec::IntoIter<T> {
-    let (mut positions, mut distinct) = (BTreeMap::new(), Vec::new());
+    let mut positions = BTreeMap::new();
+    let mut distinct = Vec::new();
     for entry in entries {
         let position = *positions.entry(name_of(&entry)).or_insert(distinct.len());
         match distinct.get_mut(position) {

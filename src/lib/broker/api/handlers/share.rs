@@ -66,7 +66,8 @@ impl<'a> SessionRequest<'a> {
         cx.may(AclOperation::Read, AclResource::Group(group))?;
         let key = SessionKey { group: group.into(), member: member.unwrap_or_default().into() };
         validate_member_id(&key.member)?;
-        let (config, is_final) = (cx.node.group_service.share_config(group), update.epoch == CLOSE_EPOCH);
+        let config = cx.node.group_service.share_config(group);
+        let is_final = update.epoch == CLOSE_EPOCH;
         let cluster_partitions = || cx.node.image().topics().map(|topic| topic.partitions.len()).sum();
         let added = cx.node.share_service.sessions().update(&key, update, config.sessions_max as usize, &cluster_partitions)?;
         Ok(SessionRequest { cx, key, config, added, injected: InjectedErrors::default(), is_final })
@@ -77,7 +78,8 @@ impl<'a> SessionRequest<'a> {
         if let Some(code) = self.injected.of_partition("", topic_id, index) {
             return Err(code.into());
         }
-        let (node, table) = (&self.cx.node, self.cx.node.partitions.table());
+        let node = &self.cx.node;
+        let table = self.cx.node.partitions.table();
         let topic = table.topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
         self.cx.may(AclOperation::Read, AclResource::Topic(topic.name.as_str()))?;
         let partition = topic.partition(index).ok_or_else(|| node.metadata.missing_replica_error(Some(topic), index))?;
@@ -101,7 +103,8 @@ impl<'a> SessionRequest<'a> {
         if self.is_final {
             self.cx.node.share_service.release_all(&self.key);
         }
-        let (deadline, mut results) = (tokio::time::Instant::now() + CONFIRM_TIMEOUT, Vec::new());
+        let deadline = tokio::time::Instant::now() + CONFIRM_TIMEOUT;
+        let mut results = Vec::new();
         for (id, confirmation) in applied {
             let failure = match confirmation {
                 Ok(confirmation) => match tokio::time::timeout_at(deadline, confirmation).await {

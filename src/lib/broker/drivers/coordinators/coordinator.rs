@@ -68,7 +68,8 @@ impl<S: CoordinatorService> Coordinator<S> {
         tasks.spawn(async move {
             let is_leader = loading.log.wait_until_committed(&clock).await;
             let Some(service) = service.upgrade() else { return };
-            let (reader, reading) = (loading.clone(), service.clone());
+            let reader = loading.clone();
+            let reading = service.clone();
             let follow_up = service
                 .runtime()
                 .tasks

@@ -126,13 +126,16 @@ impl CoordinatorLog {
         runtime: &CoordinatorRuntime,
         mut apply: impl FnMut(&BatchHeader, &Bytes, Option<&Bytes>) -> Result<Option<()>, DecodeError>,
     ) -> Option<()> {
-        let (notices, tp) = (runtime.partitions.notices(), self.partition.tp());
-        let (mut count, mut first_skipped) = (0, None);
+        let notices = runtime.partitions.notices();
+        let tp = self.partition.tp();
+        let mut count = 0;
+        let mut first_skipped = None;
         self.replay_batches(runtime, |batch| {
             let decompressed = batch.unpack(limits::UNCOMPRESSED_BYTES_MAX)?;
             for record in decompressed.records() {
                 let record = record?;
-                let (at, key) = (decompressed.offset_of(&record), Bytes::copy_from_slice(record.key.unwrap_or_default()));
+                let at = decompressed.offset_of(&record);
+                let key = Bytes::copy_from_slice(record.key.unwrap_or_default());
                 let why = match apply(batch.header(), &key, record.value.map(Bytes::copy_from_slice).as_ref()) {
                     Ok(Some(())) => continue,
                     Ok(None) => "unknown record type or invalid field".to_owned(),

@@ -110,7 +110,8 @@ impl<S: CoordinatorService> Coordinators<S> {
 
     /// Returns the coordinator of a partition. Creates one and starts loading it if there is none for the current leader epoch.
     pub fn for_partition(&self, service: &Arc<S>, partition: &Arc<Partition>) -> Result<Arc<Coordinator<S>>, Unavailable> {
-        let (index, offsets) = (partition.tp().partition.get(), partition.marks(None).map_err(|_| Unavailable::NotCoordinator)?);
+        let index = partition.tp().partition.get();
+        let offsets = partition.marks(None).map_err(|_| Unavailable::NotCoordinator)?;
         let mut open = self.open();
         if let Some(known) = open.get(&index)
             && known.log.is_for(partition, offsets.leader_epoch)

@@ -157,7 +157,8 @@ impl Coordinator<GroupService> {
     }
 
     pub(super) fn now(&self, service: &GroupService, core: &mut Core) -> Now {
-        let (now, is_active) = (service.now(), self.log.is_active());
+        let now = service.now();
+        let is_active = self.log.is_active();
         // Topics may be deleted during the isolation.
         core.is_swept &= is_active;
         Now { tick: core.clock.read(now.tick, is_active), ..now }
@@ -201,7 +202,9 @@ impl Coordinator<GroupService> {
     ) -> Option<Reply> {
         let (request, txn) = request.unzip();
         let txn = txn.unwrap_or(TxnContext::None);
-        let (mut events, mut effects, mut own_reply) = (VecDeque::from([event]), Vec::new(), None);
+        let mut events = VecDeque::from([event]);
+        let mut effects = Vec::new();
+        let mut own_reply = None;
         if events.front().is_some_and(|event| state.core.groups.needs_cluster(event)) {
             let cluster = service.groups.view.current(service);
             if !Arc::ptr_eq(&cluster, &state.core.cluster) {

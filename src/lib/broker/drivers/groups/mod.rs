@@ -115,7 +115,8 @@ impl GroupService {
         let coordinators = &self.groups.coordinators;
         coordinators.ensure_all(&self);
         let later = || self.runtime.clock.tick().plus_ms(self.runtime.metadata.config().offsets_retention_check_ms.max(1));
-        let (mut expire_offsets_at, mut check_disconnects_at) = (later(), self.runtime.clock.tick());
+        let mut expire_offsets_at = later();
+        let mut check_disconnects_at = self.runtime.clock.tick();
         loop {
             coordinators.wait_for_deadline(&self, expire_offsets_at.min(check_disconnects_at)).await;
             let deleted = self.runtime.partitions.take_gone();

@@ -20,7 +20,8 @@ pub(super) fn load_groups(
     service: &GroupService,
     config: Arc<GroupCoordinatorConfig>,
 ) -> Option<(Groups, ShareGroups)> {
-    let (mut groups, mut share) = (Groups::new(config), ShareGroups::new(log.end()?.get()));
+    let mut groups = Groups::new(config);
+    let mut share = ShareGroups::new(log.end()?.get());
     let restore_epoch = service.runtime.metadata.image().annotations().restore_epoch;
     log.replay(&service.runtime, |batch, key, value| {
         // The members in a restored snapshot have mostly exited, and a new member would have to wait for their sessions to expire.

@@ -27,7 +27,8 @@ impl GroupService {
     /// Returns the current config of a share group.
     pub fn share_config(&self, group: &str) -> ShareConfig {
         let metadata = &self.runtime.metadata;
-        let (applied, image) = (metadata.applied(), metadata.image());
+        let applied = metadata.applied();
+        let image = metadata.image();
         let own = image.settings(&Resource::Group(group.to_owned()));
         let (read_at, configs) = &mut *self.share_configs.0.locked();
         if std::mem::replace(read_at, applied) != applied {

@@ -268,6 +268,7 @@ impl Applier {
             self.reconcile();
         }
         self.publisher.metadata.show(changed.then_some(&self.image), self.index);
-        (self.published_index, self.records_count) = (self.index, 0);
+        self.published_index = self.index;
+        self.records_count = 0;
     }
 }

@@ -317,7 +317,8 @@ impl ControllerClient {
 
     /// Converts a remote controller's result for one partition. The details of an error are filled in from this node's image.
     fn isr_result(&self, from: BrokerId, change: &IsrChange, result: &PartitionAnswer) -> IsrChangeResult {
-        let (index, image) = (change.index, self.metadata.image());
+        let index = change.index;
+        let image = self.metadata.image();
         let now = image.topic_by_id(result.topic).and_then(|topic| topic.partition(index));
         let unknown = ControllerError::UnknownTopicId { id: result.topic };
         let outcome = match (ErrorCode::from(result.error_code), now) {
@@ -427,7 +428,8 @@ fn change_to_wire(change: &IsrChange) -> PartitionChange {
 
 fn credential_to_wire(change: &CredentialChange) -> Option<FirstCredential> {
     let SaltedPassword { salt, salted, iterations } = change.password.clone()?;
-    let (user, mechanism) = (change.user.clone(), change.mechanism?.number());
+    let user = change.user.clone();
+    let mechanism = change.mechanism?.number();
     Some(FirstCredential { user, mechanism, iterations, salt: salt.into(), salted: salted.into() })
 }
 

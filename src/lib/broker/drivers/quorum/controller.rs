@@ -231,7 +231,8 @@ impl Term<'_> {
         reachability.mark_changed();
         let balance_every_ms = settings.leader_imbalance_check_s.max(1).saturating_mul(1_000);
         let mut now = self.now();
-        let (mut balance_at, mut members_at) = (now.plus_ms(balance_every_ms), now);
+        let mut balance_at = now.plus_ms(balance_every_ms);
+        let mut members_at = now;
         let mut members = self.controller.quorum.roles.members();
         self.leases.begin(now, &self.controller.metadata.image(), self.role.before);
         loop {
@@ -381,7 +382,8 @@ impl Term<'_> {
             BTreeSet::new()
         };
         let mut image = ClusterImage::clone(&snapshot.image);
-        let (mut records, mut replies) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut replies = Vec::new();
         if image.cluster_id() == Uuid::ZERO {
             // If all nodes have lost their metadata but this one has partitions, use a new cluster id. Under the old id, the partitions
             // would be treated as deleted.
@@ -399,7 +401,8 @@ impl Term<'_> {
         for pending in batch {
             let mut new_id = random_id;
             let coming_count = awaited.iter().filter(|id| image.broker(**id).is_none()).count();
-            let (fixed, folds_case) = (&self.controller.metadata.fixed, self.controller.dir.folds_case());
+            let fixed = &self.controller.metadata.fixed;
+            let folds_case = self.controller.dir.folds_case();
             let mut rules = DecisionContext { config: &settings, fixed, next_index: index, new_id: &mut new_id, coming_count, folds_case };
             let Decision { records: more, reply } = match &pending.command {
                 AnyCommand::Command(command) => decide_with_contacts(&image, command, &mut rules, &contacts),
@@ -430,7 +433,8 @@ impl Term<'_> {
             && self.auto_creation_logged_at.is_none_or(|at| self.now().ms_since(at) >= AUTO_CREATION_LOG_INTERVAL_MS)
         {
             self.auto_creation_logged_at = Some(self.now());
-            let (node, event) = (self.controller.metadata.node_id().get(), "replica_limit");
+            let node = self.controller.metadata.node_id().get();
+            let event = "replica_limit";
             tracing::warn!(target: "klog::broker", node, %event, "cannot create topic {topic} automatically: {error}");
         }
     }
@@ -565,8 +569,11 @@ impl Term<'_> {
         // An operator's change is in progress. Waiting here would deadlock, because it needs this task to commit.
         let Ok(_guard) = self.controller.quorum.changing_members.try_lock() else { return members };
         let driver = &self.controller.quorum.driver;
-        let (me, image) = (self.controller.metadata.node_id(), self.controller.metadata.image());
-        let (unregistered, mut active, mut behind) = (self.unregistered(), BTreeSet::from([me]), BTreeSet::new());
+        let me = self.controller.metadata.node_id();
+        let image = self.controller.metadata.image();
+        let unregistered = self.unregistered();
+        let mut active = BTreeSet::from([me]);
+        let mut behind = BTreeSet::new();
         let lacks_voter =
             matches!(next_member_change(&members, &image, &unregistered, &active, &behind), Some(MembershipChange::AddVoter(_)));
         self.lacks_voter_since = self.lacks_voter_since.filter(|_| lacks_voter);

@@ -291,7 +291,8 @@ impl Driver {
                         tracing::info!(target: "klog::raft", node = self.me.get(), controller = leader.get(), term, "controller elected");
                     }
                     if let Some(other) = leader.filter(|leader| *leader != self.me) {
-                        (memory.last_other_leader, memory.silent_ticks) = (Some(other), 0);
+                        memory.last_other_leader = Some(other);
+                        memory.silent_ticks = 0;
                     }
                     let for_ms = u64::try_from((TICK * memory.silent_ticks).as_millis()).unwrap_or(u64::MAX);
                     let before = if i_lead { memory.last_other_leader.take().map(|broker| SilentBroker { broker, for_ms }) } else { None };

@@ -138,7 +138,8 @@ mod tests {
 
     #[test]
     fn process_pause_does_not_count_as_a_stall() {
-        let (began, mut stall) = (Instant::now(), StallTimer::new(Duration::from_secs(10)));
+        let began = Instant::now();
+        let mut stall = StallTimer::new(Duration::from_secs(10));
         for (second, position, lasted) in [
             (0, Some('a'), 0),
             (10, Some('a'), 10),

@@ -191,7 +191,8 @@ impl Lifecycle {
     fn warn_about_peers(&self) {
         let warning = voters::peers_mismatch(&self.initial_voters, &self.quorum.roles.members().voters);
         if let Some(warning) = warning.filter(|_| !self.initial_voters.is_empty()) {
-            let (node, event) = (self.metadata.node_id().get(), "peers_mismatch");
+            let node = self.metadata.node_id().get();
+            let event = "peers_mismatch";
             tracing::warn!(target: "klog::broker", node, %event, "{warning}");
         }
     }
@@ -200,7 +201,8 @@ impl Lifecycle {
     fn log_epochs(&self) -> Vec<LogEpoch> {
         let table = self.partitions.table();
         let logs = table.partitions().filter_map(|partition| {
-            let (tp, epoch) = (partition.tp(), partition.with_log(Log::latest_epoch)??);
+            let tp = partition.tp();
+            let epoch = partition.with_log(Log::latest_epoch)??;
             Some(LogEpoch { topic_id: table.topic(tp.topic.as_str())?.id, partition: tp.partition.get(), leader_epoch: epoch.get() })
         });
         logs.collect()
@@ -352,7 +354,8 @@ impl Lifecycle {
                 self.partitions.notices().log_once(&Notice::Unregistered);
             }
             let role = self.quorum.roles.role();
-            let (sent, before) = (Instant::now(), silent_steps.load(Ordering::Relaxed));
+            let sent = Instant::now();
+            let before = silent_steps.load(Ordering::Relaxed);
             let intent = health.intent();
             let request = async {
                 // After a pause, this node may wrongly believe that it is the controller and acknowledge its own heartbeat.
@@ -418,7 +421,8 @@ impl Lifecycle {
     async fn detect_pauses(&self, silent_steps: &AtomicU32) {
         let mut now = Instant::now();
         loop {
-            let (ran, session) = (now, self.heartbeat_timing().1);
+            let ran = now;
+            let session = self.heartbeat_timing().1;
             let pause_min = (session / 2).max(PAUSE_MIN);
             self.quorum.pause_detector.set_fresh_until(now + pause_min);
             // If a pause was detected: a moment during it, and when the process resumed.

@@ -159,7 +159,9 @@ impl QuorumHandle {
             && can_refetch
             && let Ok(kept) = quarantine::quarantine(data)
         {
-            let (node, event, kept) = (config.node_id.get(), "file_damaged", kept.display());
+            let node = config.node_id.get();
+            let event = "file_damaged";
+            let kept = kept.display();
             tracing::error!(target: "klog::broker", node, %event, "{error}: moved it to {kept}; fetching the metadata from the other voters");
             opened = Quorum::open(FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?, quorum);
         }
@@ -275,13 +277,15 @@ pub fn start(
         watchdog: Arc::clone(partitions.watchdog()),
         stall_timeout: Duration::from_millis(metadata.config().broker_session_ms / 2).max(limits::DISK_STALL_MIN),
     };
-    let (own, watching) = (handle.clone(), supervisor.clone());
+    let own = handle.clone();
+    let watching = supervisor.clone();
     let driving = thread("klog-quorum", move || {
         run_thread(&own, &watching, "the Raft driver", || work.run());
         // Nothing more can be committed, so the applier stops too.
         let _ = own.applier.send(applier::ApplierCommand::Stop);
     })?;
-    let (own, watching) = (handle.clone(), supervisor.clone());
+    let own = handle.clone();
+    let watching = supervisor.clone();
     let applying = thread("klog-applier", move || {
         run_thread(&own, &watching, "the metadata applier", || Applier::new(publisher, startup_index).run(&applier));
     })
@@ -329,7 +333,9 @@ pub async fn maintain_peer_connections(
     notices: Arc<Notices>,
     initial_voters: BTreeMap<BrokerId, String>,
 ) {
-    let (mut snapshot, mut callers, mut referred) = (metadata.watch(), peers.callers(), peers.referred());
+    let mut snapshot = metadata.watch();
+    let mut callers = peers.callers();
+    let mut referred = peers.referred();
     let mut watched = tokio::task::JoinSet::new();
     loop {
         let image = snapshot.borrow_and_update().image.clone();
@@ -343,7 +349,8 @@ pub async fn maintain_peer_connections(
         drop(image);
         for (&id, address) in &addresses {
             if peers.learn(id, address) {
-                let (peers, notices) = (peers.clone(), notices.clone());
+                let peers = peers.clone();
+                let notices = notices.clone();
                 watched.spawn(async move {
                     let log_rejection =
                         |address: &str, why| notices.log_once(&Notice::HandshakeRejected { id, address: address.to_owned(), why });

@@ -11,7 +11,8 @@ use crate::types::files::QUORUM;
 /// Replaces the quorum directory with an empty one, moves the old directory into that as `quarantine`, and returns its new path. One rename
 /// moves all of its files, so a crash cannot leave a log without its snapshot.
 pub(super) fn quarantine(data: &Path) -> io::Result<PathBuf> {
-    let (quorum, aside) = (data.join(QUORUM), data.join(format!("{QUORUM}.{}.damaged", jiff::Timestamp::now().as_millisecond())));
+    let quorum = data.join(QUORUM);
+    let aside = data.join(format!("{QUORUM}.{}.damaged", jiff::Timestamp::now().as_millisecond()));
     fs::rename(&quorum, &aside)?;
     make_private(&quorum)?;
     let kept = quorum.join("quarantine");

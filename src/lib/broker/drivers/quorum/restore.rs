@@ -65,7 +65,8 @@ impl StoredMetadata {
 
     /// Returns this metadata as it must be to take the place of `current`.
     pub fn replacing(&self, current: &StoredMetadata) -> StoredMetadata {
-        let (old, new) = (&current.image, &self.image);
+        let old = &current.image;
+        let new = &self.image;
         let epoch = highest_epoch(old).max(highest_epoch(new)).next();
         let mut image = ClusterImage::default();
         for record in new.to_records() {

@@ -124,7 +124,8 @@ impl ControllerClient {
 
     /// Transfers the leadership, and returns the error that sends the request to the next controller.
     async fn resign(&self) -> ControlError {
-        let (role, deadline) = (self.quorum.roles.role(), Instant::now() + COMMIT_TIMEOUT);
+        let role = self.quorum.roles.role();
+        let deadline = Instant::now() + COMMIT_TIMEOUT;
         while Instant::now() < deadline {
             // A transfer fails if the successor does not catch up within an election timeout.
             let _ = self.quorum.driver.try_send(DriverCommand::TransferLeadership);
@@ -145,7 +146,8 @@ pub(super) fn peers_mismatch(peers: &BTreeSet<BrokerId>, voters: &BTreeSet<Broke
     let add = peers.difference(voters).map(|id| format!("'klog cluster quorum add {id}'"));
     let remove = voters.difference(peers).map(|id| format!("'klog cluster quorum remove {id}'"));
     let commands = add.chain(remove).collect::<Vec<_>>().join(", then ");
-    let (peers, voters) = (list(peers), list(voters));
+    let peers = list(peers);
+    let voters = list(voters);
     (!commands.is_empty())
         .then(|| format!("--peers lists {peers}, but the voters are {voters}: it does not change them. Correct --peers, or run {commands}"))
 }

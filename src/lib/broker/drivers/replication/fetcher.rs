@@ -66,7 +66,9 @@ pub(super) struct Fetcher {
 
 impl Fetcher {
     pub(super) fn new(replicator: Arc<Replicator>, leader: BrokerId, inbox: Arc<FetcherInbox>) -> Fetcher {
-        let (followed, fetchable, changed) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        let followed = BTreeMap::new();
+        let fetchable = BTreeMap::new();
+        let changed = BTreeSet::new();
         Fetcher { replicator, leader, inbox, followed, backoffs: BTreeMap::new(), fetchable, changed, session: FollowerSession::default() }
     }
 
@@ -226,7 +228,8 @@ impl Fetcher {
         let mut delayed = pin!(replicator.peers.call(leader, PeerConnectionClass::Fetch, FETCH_VERSION, &request));
         // `fresh` has the partitions that the delayed fetch lacks. That fetch may reach the leader after the request that should release
         // it, so the release is repeated until it returns.
-        let (mut fresh, mut repeat_at) = (BTreeSet::new(), None);
+        let mut fresh = BTreeSet::new();
+        let mut repeat_at = None;
         let response = loop {
             let until = [self.next_backoff_end(), repeat_at].into_iter().flatten().min();
             tokio::select! {
@@ -277,7 +280,9 @@ impl Fetcher {
     }
 
     async fn handle_response(&mut self, response: FetchResponse, requested: &BTreeMap<Key, PartitionFetch>) {
-        let (mut checkpoint_all, mut checkpoint_start, mut began) = (false, false, Instant::now());
+        let mut checkpoint_all = false;
+        let mut checkpoint_start = false;
+        let mut began = Instant::now();
         let mut first_new_epoch = None;
         for topic in response.responses {
             for result in topic.partitions {
@@ -463,7 +468,8 @@ mod tests {
     async fn records_are_flushed_before_the_next_fetch() {
         let dir = tempfile::tempdir().expect("a directory");
         let server = Server::alone(dir.path()).await;
-        let (node, leader) = (Arc::clone(server.node()), BrokerId::new(7).expect("not negative"));
+        let node = Arc::clone(server.node());
+        let leader = BrokerId::new(7).expect("not negative");
         let _ = node.create_on_demand(&[TRANSACTIONS_TOPIC]).await;
         let partition = node.txn_service.runtime.local_partition(TRANSACTIONS_TOPIC, "t").expect("this node is the leader");
         let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");

@@ -29,8 +29,10 @@ impl Replicator {
     pub(super) async fn maintain_isrs(self: Arc<Self>) {
         let proposals = Arc::clone(&self.partitions.replication().proposals);
         let interval = Duration::from_millis((self.metadata.config().replica_lag_ms_max / CHECKS_PER_LAG).max(1)).max(CHECK_INTERVAL_MIN);
-        let (mut reachability, mut dead) = (self.peers.reach(), BTreeSet::new());
-        let (mut check_at, mut requests) = (Instant::now() + interval, JoinSet::new());
+        let mut reachability = self.peers.reach();
+        let mut dead = BTreeSet::new();
+        let mut check_at = Instant::now() + interval;
+        let mut requests = JoinSet::new();
         loop {
             tokio::select! {
                 // Each batch gets its own task. A request can take long without a controller, and must not delay other partitions.
@@ -74,7 +76,8 @@ impl Replicator {
         let results = self.controller.alter_partitions(changes.collect()).await.ok();
         let mut by_partition: BTreeMap<_, _> =
             results.into_iter().flatten().map(|result| ((result.topic, result.index), result.outcome)).collect_map();
-        let (table, tick) = (self.partitions.table(), self.clock.tick());
+        let table = self.partitions.table();
+        let tick = self.clock.tick();
         let mut status = BatchOutcome::Settled;
         for IsrProposal { topic, index, leader_epoch, partition_epoch, .. } in batch {
             let Some(partition) = table.topic_by_id(topic).and_then(|topic| topic.partition(index.get())) else { continue };

@@ -44,7 +44,8 @@ impl Replicator {
         tasks.spawn(Arc::clone(&self).resign_offline_replicas().boxed());
         tasks.spawn(Arc::clone(&self).scrub_replicas().boxed());
         tasks.spawn(Arc::clone(&self).watch_clock().boxed());
-        let (leaders, mut known) = (&self.partitions.replication().leaders, BTreeSet::new());
+        let leaders = &self.partitions.replication().leaders;
+        let mut known = BTreeSet::new();
         loop {
             for (leader, inbox) in leaders.all().into_iter().filter(|(leader, _)| known.insert(*leader)) {
                 tasks.spawn(Fetcher::new(Arc::clone(&self), leader, inbox).run().boxed());

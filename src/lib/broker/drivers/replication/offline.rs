@@ -39,7 +39,8 @@ impl Replicator {
 
     /// Returns the request to leave the ISR, if this node is a member and another member can lead.
     fn resignation(&self, image: &ClusterImage, topic: TopicId, index: PartitionIndex) -> Option<IsrChange> {
-        let (me, partition) = (self.metadata.node_id(), image.topic_by_id(topic)?.partition(index)?);
+        let me = self.metadata.node_id();
+        let partition = image.topic_by_id(topic)?.partition(index)?;
         let has_successor = partition.isr.iter().any(|id| *id != me && image.broker(*id).is_some_and(Broker::is_active));
         (partition.isr.contains(&me) && has_successor).then(|| IsrChange {
             topic,

@@ -43,7 +43,8 @@ impl Replicator {
     /// Starts a task for each partition that needs repair, until dropped.
     pub(super) async fn repair_replicas(self: Arc<Self>) {
         let permits = Arc::new(Permits { scrubs: Semaphore::new(JOBS_MAX), repairs: Semaphore::new(JOBS_MAX) });
-        let (mut tasks, mut running) = (JoinSet::new(), BTreeSet::new());
+        let mut tasks = JoinSet::new();
+        let mut running = BTreeSet::new();
         loop {
             while let Some(ended) = tasks.try_join_next() {
                 if let Some(key) = joined(ended) {
@@ -53,7 +54,8 @@ impl Replicator {
             for partition in self.partitions.spawn_blocking("log repair", needing_repair).await.unwrap_or_default() {
                 let key = (partition.topic_id(), partition.tp().partition);
                 if running.insert(key) {
-                    let (replicator, permits) = (Arc::clone(&self), Arc::clone(&permits));
+                    let replicator = Arc::clone(&self);
+                    let permits = Arc::clone(&permits);
                     tasks.spawn(async move {
                         replicator.repair_replica(&partition, &permits).await;
                         key
@@ -68,7 +70,8 @@ impl Replicator {
 
     /// Runs until the partition is intact or gone.
     async fn repair_replica(&self, partition: &Arc<Partition>, permits: &Permits) {
-        let (mut known, mut retry_at) = (Vec::new(), Instant::now());
+        let mut known = Vec::new();
+        let mut retry_at = Instant::now();
         loop {
             self.scrub_suspects(partition, permits).await;
             let is_new = self.log_damage(partition, &mut known);
@@ -98,7 +101,8 @@ impl Replicator {
 
     async fn scrub_suspects(&self, partition: &Arc<Partition>, permits: &Permits) {
         let _permit = permits.scrubs.acquire().await;
-        let (partition, now) = (Arc::clone(partition), self.clock.wall());
+        let partition = Arc::clone(partition);
+        let now = self.clock.wall();
         let scrub = move |partitions: &Partitions| {
             if partitions.dir().check_in_place().is_ok()
                 && let Err(error) = partition.scrub_suspects(now)
@@ -112,7 +116,9 @@ impl Replicator {
     /// Runs the repair on a blocking thread, and its peer requests on this task, so that they end with the node.
     async fn attempt_repair(&self, partition: &Arc<Partition>) -> Option<Result<(), RepairError>> {
         let (requests, mut requested) = mpsc::channel::<(BrokerId, Offset, oneshot::Sender<PeerRead>)>(1);
-        let (own, me, now) = (Arc::clone(partition), self.metadata.node_id(), self.clock.wall());
+        let own = Arc::clone(partition);
+        let me = self.metadata.node_id();
+        let now = self.clock.wall();
         let job = self.partitions.spawn_blocking("log repair", move |partitions| {
             let read = |peer, from| {
                 let (reply, replied) = oneshot::channel();
@@ -146,7 +152,9 @@ impl Replicator {
     /// Logs and counts how the partition's damaged files differ from the `known` ones. Returns whether any is new.
     fn log_damage(&self, partition: &Partition, known: &mut Vec<DamageReport>) -> bool {
         let Some(damage) = partition.with_log(Log::damage) else { return false };
-        let (faults, notices, mut is_new) = (self.partitions.faults(), self.partitions.notices(), false);
+        let faults = self.partitions.faults();
+        let notices = self.partitions.notices();
+        let mut is_new = false;
         for new in damage.iter().filter(|new| known.iter().all(|old| old.file != new.file)) {
             faults.damaged_files.fetch_add(1, Ordering::Relaxed);
             notices.log(&Notice::Damaged(new.clone()));
@@ -165,7 +173,8 @@ impl Replicator {
     }
 
     fn log_failure(&self, partition: &Partition, error: &RepairError) {
-        let (notices, dir) = (self.partitions.notices(), self.partitions.dir().partition(partition.tp()));
+        let notices = self.partitions.notices();
+        let dir = self.partitions.dir().partition(partition.tp());
         if partition.with_log(Log::repair_stage).flatten() != Some(RepairStage::NoCopy) {
             return notices.log_once(&Notice::RepairDelayed { folder: dir, why: error.to_string() });
         }

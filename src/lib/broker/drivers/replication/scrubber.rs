@@ -42,7 +42,8 @@ impl Replicator {
 
     /// Scrubs the segments that exist now: a busy log may grow faster than it is scrubbed.
     async fn scrub_replica(&self, partition: &Arc<Partition>) -> Option<()> {
-        let (mut from, last) = (Offset::ZERO, partition.with_log(|log| log.active_base())?);
+        let mut from = Offset::ZERO;
+        let last = partition.with_log(|log| log.active_base())?;
         while from <= last {
             let mut next = partition.with_log(|log| log.scrub_job(from))?;
             from = next.as_ref()?.base().next();

@@ -53,7 +53,8 @@ impl FollowerSession {
     ) -> FetchRequest {
         let mut request = self.sessionless_request(&BTreeMap::new(), limits);
         self.order.prune(fetchable.len(), |key| fetchable.contains_key(key));
-        (request.session_id, request.session_epoch) = (self.id, self.epoch);
+        request.session_id = self.id;
+        request.session_epoch = self.epoch;
         if self.id == 0 {
             self.sent.clone_from(fetchable);
             request.topics = self.ordered_topics(fetchable, limits);
@@ -90,7 +91,8 @@ impl FollowerSession {
         }
         if response.session_id == 0 {
             // The leader's cache is full, so the next request is a full one again.
-            (self.id, self.epoch) = (0, 0);
+            self.id = 0;
+            self.epoch = 0;
         } else {
             let begins = self.id != response.session_id;
             self.id = response.session_id;
@@ -101,7 +103,8 @@ impl FollowerSession {
 
     /// Resets the session, so that the next request is a full one.
     pub(super) fn restart(&mut self) {
-        (self.id, self.epoch) = (0, 0);
+        self.id = 0;
+        self.epoch = 0;
         self.sent.clear();
     }
 
@@ -217,7 +220,9 @@ mod tests {
     /// Throttled partitions leave the session whenever they are paused.
     #[test]
     fn served_partition_goes_last_outside_a_session() {
-        let (mut session, both, all) = (FollowerSession::default(), fetchable(&[(0, 5), (1, 6)]), (0..2).map(key).collect());
+        let mut session = FollowerSession::default();
+        let both = fetchable(&[(0, 5), (1, 6)]);
+        let all = (0..2).map(key).collect();
         session.served(key(0));
         assert_eq!(named(&session.sessionless_request(&both, &limits())), [(1, 6), (0, 5)]);
         session.restart();

@@ -72,7 +72,8 @@ impl ShareService {
                 Ok(()) => return Ok(end),
                 // A batch this large has one record, whose headers can still be written.
                 Err((ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge, _)) if params.copies_records => {
-                    (params.end, params.copies_records) = (end, false);
+                    params.end = end;
+                    params.copies_records = false;
                 }
                 Err((code, message)) => return Err(failed(message.unwrap_or_else(|| code.to_string()))),
             }
@@ -91,7 +92,8 @@ impl ShareService {
             let why = self.create_topic(&config.topic).await.unwrap_or_else(|| "waiting for the controller".to_owned());
             return Err(format!("the topic is not created yet: {why}"));
         };
-        let (layers, own) = (self.groups.runtime.metadata.layers(image), image.settings(&Resource::Topic(config.topic.clone())));
+        let layers = self.groups.runtime.metadata.layers(image);
+        let own = image.settings(&Resource::Topic(config.topic.clone()));
         if !DeadLetterConfig::is_enabled_on(&layers, own) {
             return Err(format!("the topic does not accept dead letters; set {DEAD_LETTERS_ENABLE}=true on it"));
         }
@@ -101,7 +103,8 @@ impl ShareService {
 
     /// Returns the controller's reason if it rejects the topic.
     async fn create_topic(&self, name: &str) -> Option<String> {
-        let (controller, metadata) = (&self.groups.controller, &self.groups.runtime.metadata);
+        let controller = &self.groups.controller;
+        let metadata = &self.groups.runtime.metadata;
         let settings = Vec::from(CREATED_TOPIC_CONFIGS.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))));
         let controller_id = controller.controller_id()?;
         if controller_id == metadata.node_id() {

@@ -189,7 +189,8 @@ impl ShareLeader {
                 }
             };
             // The start offset must be stored before any delivery, or the next leader could choose a later one.
-            (state.start_offset, state.sequence) = (start.get(), stored_sequence + 1);
+            state.start_offset = start.get();
+            state.sequence = stored_sequence + 1;
         }
         let loaded =
             Loaded { partition: SharePartition::new(&state), stored_sequence, required_sequence: state.sequence, unconfirmed: Vec::new() };
@@ -238,9 +239,11 @@ impl ShareLeader {
 
     /// Writes one batch of dead letters at a time, and then archives their records. A failed write is retried for as long as it takes.
     async fn write_dead_letters(&self, service: &ShareService) -> Infallible {
-        let (group, runtime) = (&self.key.0, &service.groups.runtime);
+        let group = &self.key.0;
+        let runtime = &service.groups.runtime;
         let source = Source { partition: self.partition.clone(), epoch: self.epoch };
-        let (mut backoff, mut warn_at) = (BACKOFF_MIN, None);
+        let mut backoff = BACKOFF_MIN;
+        let mut warn_at = None;
         loop {
             let Some((letters, stored)) = self.dead_letters() else {
                 self.archiving.notified().await;
@@ -255,7 +258,8 @@ impl ShareLeader {
                     self.update(runtime.clock.tick(), &service.groups.share_config(group), |share| {
                         share.archive_dead_letters(&letters, end)
                     });
-                    (backoff, warn_at) = (BACKOFF_MIN, None);
+                    backoff = BACKOFF_MIN;
+                    warn_at = None;
                 }
                 Err((topic, why)) => {
                     let now = Instant::now();
@@ -275,7 +279,8 @@ impl ShareLeader {
     fn dead_letters(&self) -> Option<(Vec<DeadLetters>, oneshot::Receiver<()>)> {
         let mut state = self.state.locked();
         let loaded = state.loaded.as_mut()?;
-        let (letters, sequence) = (loaded.partition.dead_letters(), loaded.partition.sequence());
+        let letters = loaded.partition.dead_letters();
+        let sequence = loaded.partition.sequence();
         (!letters.is_empty()).then(|| (letters, loaded.when_stored(sequence)))
     }
 

@@ -35,8 +35,10 @@ impl ShareService {
 
     /// Returns the high watermarks of those partitions whose leaders respond.
     pub(super) async fn end_offsets(&self, partitions: Vec<PartitionId>) -> BTreeMap<PartitionId, i64> {
-        let (image, table) = (self.groups.runtime.metadata.image(), self.groups.runtime.partitions.table());
-        let (mut ends, mut requests) = (BTreeMap::new(), BTreeMap::<BrokerId, ListOffsetsRequest>::new());
+        let image = self.groups.runtime.metadata.image();
+        let table = self.groups.runtime.partitions.table();
+        let mut ends = BTreeMap::new();
+        let mut requests = BTreeMap::<BrokerId, ListOffsetsRequest>::new();
         for (topic_id, index) in partitions {
             let Some(topic) = table.topic_by_id(topic_id) else { continue };
             let leader = || image.topic_by_id(topic_id)?.partition(PartitionIndex::new(index)?)?.leader;

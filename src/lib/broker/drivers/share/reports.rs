@@ -23,7 +23,8 @@ impl ShareService {
     /// Returns the lag of those share-partitions that have a start offset and whose leaders respond. It excludes the offsets without a
     /// record before the first record to deliver, so it is 0 if only transaction markers remain.
     pub async fn lags(self: &Arc<Self>, group: &str, states: &BTreeMap<PartitionId, StateValue>) -> BTreeMap<PartitionId, i64> {
-        let (mut lags, mut reports) = (BTreeMap::new(), Vec::new());
+        let mut lags = BTreeMap::new();
+        let mut reports = Vec::new();
         let partitions = states.keys().copied().collect();
         for (id, end_offset) in self.end_offsets(partitions).await {
             let Some(stored) = states.get(&id) else { continue };
@@ -91,7 +92,8 @@ impl ShareService {
 
     /// Returns the counts of the leaders that respond. klog 0.1.1 returns none.
     async fn send_reports(self: &Arc<Self>, reports: Vec<StateReport>) -> Vec<(PartitionId, i64)> {
-        let (image, mut requests) = (self.groups.runtime.metadata.image(), Vec::<(BrokerId, Vec<StateReport>)>::new());
+        let image = self.groups.runtime.metadata.image();
+        let mut requests = Vec::<(BrokerId, Vec<StateReport>)>::new();
         for report in reports {
             let leader = || image.topic_by_id(report.topic_id)?.partition(PartitionIndex::new(report.partition)?)?.leader;
             let Some(leader) = leader() else { continue };

@@ -36,7 +36,9 @@ pub enum Content {
 impl Source {
     /// Returns what the first of `offsets` holds, and the offset at which that ends. Returns `None` if a consumer cannot read it yet.
     pub fn content(&self, offsets: Range<i64>, is_read_committed: bool) -> Result<Option<(Content, i64)>, PartitionReadError> {
-        let (from, epoch, before) = (offsets.start, self.epoch, self.partition.marks(Some(self.epoch))?);
+        let from = offsets.start;
+        let epoch = self.epoch;
+        let before = self.partition.marks(Some(self.epoch))?;
         let mut params =
             SpanParams { epoch, offsets, bytes_max: READ_BYTES_MAX, first_batch_always: true, is_read_committed, source: ReadFrom::Memory };
         let mut loads_count = 0;
@@ -66,9 +68,11 @@ impl Source {
 
     /// Counts the offsets in `ranges` that precede the first record to deliver. Stops early after an error or [`READS_MAX`] reads.
     pub fn count_empty(&self, ranges: &[Range<i64>], is_read_committed: bool) -> i64 {
-        let (mut count, mut reads) = (0, 0..READS_MAX);
+        let mut count = 0;
+        let mut reads = 0..READS_MAX;
         for range in ranges {
-            let (mut at, mut step) = (range.start, 0_i64);
+            let mut at = range.start;
+            let mut step = 0_i64;
             while at < range.end {
                 // The reads grow within a long aborted transaction.
                 let offsets = at..at.saturating_add(step).saturating_add(step + 1);
@@ -81,7 +85,8 @@ impl Source {
                 if step <= 0 {
                     return count;
                 }
-                (count, at) = (count + step, at + step);
+                count = count + step;
+                at = at + step;
             }
         }
         count

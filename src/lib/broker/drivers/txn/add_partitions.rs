@@ -181,7 +181,8 @@ mod tests {
             partition: PartitionIndex::new(0).expect("a number"),
         };
         let own = crate::broker::storage::TRANSACTIONS_TOPIC;
-        let (id, other) = (node.image().topic(own).expect("the topic exists").id, Uuid::from_bytes([7; 16]));
+        let id = node.image().topic(own).expect("the topic exists").id;
+        let other = Uuid::from_bytes([7; 16]);
         let unknown = Err(ErrorCode::UnknownTopicOrPartition);
         for mode in [InTxn::Add, InTxn::Verify] {
             for (topic, id, result) in [("unknown", other, unknown), (own, other, unknown), (own, id, Ok(()))] {

@@ -130,7 +130,10 @@ impl Coordinator<TxnService> {
         event: Event,
         request: Option<Ticket>,
     ) -> (Option<Reply>, Vec<TxnMarkers>) {
-        let (mut events, mut effects, mut own_reply, mut marking) = (VecDeque::from([event]), Vec::new(), None, Vec::new());
+        let mut events = VecDeque::from([event]);
+        let mut effects = Vec::new();
+        let mut own_reply = None;
+        let mut marking = Vec::new();
         while let Some(event) = events.pop_front() {
             state.core.step(now(service), event, &mut effects);
             for effect in effects.drain(..) {

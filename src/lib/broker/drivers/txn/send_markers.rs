@@ -25,7 +25,8 @@ const VERSION: i16 = 2;
 /// Returns early if the coordinator's leader epoch ends, because its successor sends the markers again. Pauses while this node is isolated.
 /// The weak reference does not keep a stopped node alive.
 pub(super) async fn write(coordinator: Arc<Coordinator<TxnService>>, service: Weak<TxnService>, marking: TxnMarkers) {
-    let (mut remaining, mut backoff) = (marking.partitions.clone(), BACKOFF_MIN);
+    let mut remaining = marking.partitions.clone();
+    let mut backoff = BACKOFF_MIN;
     loop {
         {
             let Some(service) = service.upgrade().filter(|_| coordinator.log.is_current()) else { return };
@@ -50,7 +51,8 @@ async fn send_once(
 ) {
     let by_leader = by_leader(&service.runtime.metadata.image(), &coordinator.log, remaining);
     let marker = |topics| marker(coordinator, marking, topics);
-    let (mut local, mut remote) = (None, Vec::new());
+    let mut local = None;
+    let mut remote = Vec::new();
     for (leader, topics) in by_leader {
         match leader == service.runtime.metadata.node_id() {
             true => local = Some(marker(topics)),

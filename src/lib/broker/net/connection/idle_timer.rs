@@ -55,7 +55,8 @@ impl IdleTimer {
         }
         let began = Instant::now();
         let end = began + self.idle_max;
-        let (mut closed_at, mut check_at) = (None, end.min(began + CHECK_INTERVAL));
+        let mut closed_at = None;
+        let mut check_at = end.min(began + CHECK_INTERVAL);
         loop {
             if check_at < self.timer.deadline() {
                 self.timer.as_mut().reset(check_at);

@@ -64,7 +64,9 @@ impl Inbox {
     /// Frees the buffer, which must be empty.
     pub fn release(&mut self) {
         assert!(self.bytes.is_empty());
-        (self.bytes, self.read_bytes, self.exceeds_lease) = (BytesMut::new(), READ_BYTES_MIN, false);
+        self.bytes = BytesMut::new();
+        self.read_bytes = READ_BYTES_MIN;
+        self.exceeds_lease = false;
         self.lease.iter_mut().for_each(Reservation::release);
     }
 
@@ -76,7 +78,8 @@ impl Inbox {
     /// Reads without waiting. `length` is the prefix of the incomplete first frame, or 0 if it has not arrived. Returns `None` if that
     /// frame needs a reservation.
     pub fn receive(&mut self, transport: &mut Transport, length: usize) -> io::Result<Option<usize>> {
-        let (len, missing) = (self.bytes.len(), (4 + length).saturating_sub(self.bytes.len()));
+        let len = self.bytes.len();
+        let missing = (4 + length).saturating_sub(self.bytes.len());
         let is_large = missing >= LARGE_FRAME_BYTES;
         let read_len = if is_large { allocation_len(len, missing) } else { self.read_bytes.max(missing) };
         if !self.bytes.try_reclaim(read_len.min(TRUSTED_BYTES)) {
@@ -103,7 +106,8 @@ pub async fn receive_reserved(node: &Node, transport: &mut Transport, bytes: &mu
     let began = Instant::now();
     let mut last_read = began;
     while bytes.len() < reservation.bytes_len() {
-        let (len, missing) = (bytes.len(), reservation.bytes_len() - bytes.len());
+        let len = bytes.len();
+        let missing = reservation.bytes_len() - bytes.len();
         if len == bytes.capacity() {
             grow(bytes, len + allocation_len(len, missing))?;
         }

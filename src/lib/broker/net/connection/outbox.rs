@@ -144,7 +144,8 @@ impl Outbox {
             return Ok(false);
         }
         let Some(slice) = self.responses.slices.front() else { return Ok(self.done()) };
-        let (sent, next) = (self.gap_sent, slice.part(0, self.gap_resident));
+        let sent = self.gap_sent;
+        let next = slice.part(0, self.gap_resident);
         let sent = stream.try_io(Interest::WRITABLE, || sendfile(stream.as_fd(), &next, sent))?;
         self.advance_region(sent);
         Ok(false)
@@ -176,7 +177,8 @@ impl Outbox {
         self.gap_sent += bytes_len;
         if self.responses.slices.pop_front_if(|slice| slice.bytes_len == self.gap_sent).is_some() {
             self.gaps_sent += 1;
-            (self.gap_sent, self.gap_resident) = (0, 0);
+            self.gap_sent = 0;
+            self.gap_resident = 0;
         }
     }
 
@@ -185,7 +187,10 @@ impl Outbox {
         self.responses.writer.bytes.clear();
         self.responses.writer.bytes.shrink_to(KEPT_BYTES);
         self.responses.writer.gaps.clear();
-        (self.sent, self.gaps_sent, self.gap_sent, self.gap_resident) = (0, 0, 0, 0);
+        self.sent = 0;
+        self.gaps_sent = 0;
+        self.gap_sent = 0;
+        self.gap_resident = 0;
         true
     }
 
@@ -253,7 +258,8 @@ mod tests {
         let (ours, theirs) = tokio::join!(listener.accept(), TcpStream::connect(listener.local_addr().expect("an address")));
         let ((ours, _), mut theirs) = (ours.expect("accepts"), theirs.expect("connects"));
         ours.set_nodelay(true).expect("a socket");
-        let (mut outbox, mut expected) = (Outbox::default(), Vec::<u8>::new());
+        let mut outbox = Outbox::default();
+        let mut expected = Vec::<u8>::new();
         for (slot, &(position, bytes_len)) in (0..).zip(regions) {
             outbox.responses.writer.put(b"before");
             let at = outbox.responses.writer.bytes.len();

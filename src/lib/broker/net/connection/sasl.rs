@@ -146,7 +146,8 @@ impl SaslExchange<'_> {
     async fn handle_request(&mut self, selection: Option<Selection>, frame: Bytes) -> Result<Option<String>, Close> {
         let mut body = Reader::of_client(frame.clone());
         let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
-        let (api, version) = (Api::try_from(header.key).map_err(|_| Close)?, header.version);
+        let api = Api::try_from(header.key).map_err(|_| Close)?;
+        let version = header.version;
         let cx = Arc::new(Context { client_id: header.client_id.as_deref().unwrap_or_default().into(), ..Context::clone(&self.cx) });
         let request_bytes = frame.len();
         let responder = || Responder::new(&cx, api, &header, request_bytes);
@@ -202,7 +203,8 @@ impl SaslExchange<'_> {
             (Api::SaslAuthenticate, Some(selection)) => {
                 let encoding = api.checked_version(version).map_err(|_| Close)?;
                 let request = SaslAuthenticateRequest::get(encoding, &mut body).map_err(|_| Close)?;
-                let (mechanism, responder) = (selection.mechanism, responder());
+                let mechanism = selection.mechanism;
+                let responder = responder();
                 let stepped = self.step(selection, &request.auth_bytes).await;
                 let failed = stepped.is_err();
                 let (user, response) = match stepped {

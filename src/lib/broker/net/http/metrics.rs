@@ -73,8 +73,12 @@ fn escaped(text: &str) -> String {
 }
 
 fn cluster(node: &Node, page: &mut Page) {
-    let (image, me) = (node.metadata.image(), node.id());
-    let (mut under_replicated, mut offline, mut led, mut hosted) = (0, 0, 0, 0);
+    let image = node.metadata.image();
+    let me = node.id();
+    let mut under_replicated = 0;
+    let mut offline = 0;
+    let mut led = 0;
+    let mut hosted = 0;
     for partition in image.topics().flat_map(|topic| &topic.partitions) {
         offline += u32::from(partition.leader.is_none());
         hosted += u32::from(partition.replicas.contains(&me));
@@ -113,11 +117,17 @@ fn cluster(node: &Node, page: &mut Page) {
 }
 
 fn partitions(node: &Node, page: &mut Page) {
-    let (image, me) = (node.metadata.image(), node.id());
-    let (mut newest, mut oldest, mut in_sync, mut replicas, mut sizes) = (Samples::new(), Samples::new(), vec![], vec![], vec![]);
+    let image = node.metadata.image();
+    let me = node.id();
+    let mut newest = Samples::new();
+    let mut oldest = Samples::new();
+    let mut in_sync = vec![];
+    let mut replicas = vec![];
+    let mut sizes = vec![];
     let mut below_min = 0;
     for partition in node.partitions.table().partitions() {
-        let (tp, labels) = (partition.tp(), partition_labels(partition.tp()));
+        let tp = partition.tp();
+        let labels = partition_labels(partition.tp());
         if let Some(bytes_len) = partition.with_log(|log| log.size_bytes()) {
             sizes.push((labels.clone(), bytes_len as f64));
         }
@@ -141,7 +151,8 @@ fn partitions(node: &Node, page: &mut Page) {
 }
 
 fn replica_health(node: &Node, page: &mut Page) {
-    let (active, faults) = (node.partitions.activity().members(PartitionSet::Active), node.partitions.faults());
+    let active = node.partitions.activity().members(PartitionSet::Active);
+    let faults = node.partitions.faults();
     page.gauge("klog_active_replicas", "Number of replicas on this node that are not idle.", active.len() as f64);
     let help = "Number of replicas that are assigned to this node but that it could not open.";
     page.gauge("kafka_server_replicamanager_offlinereplicacount", help, node.partitions.unopened_count() as f64);

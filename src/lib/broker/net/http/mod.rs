@@ -49,7 +49,8 @@ pub async fn serve(mut listener: Acceptor, node: Arc<Node>) {
     let supervisor = node.tasks.supervisor().clone();
     let scrapes = Arc::new(Semaphore::new(limits::MONITOR_CALLS_MAX));
     let endpoints = Arc::new(Endpoints { node, scrapes, has_caught_up: AtomicBool::new(false) });
-    let (mut connections, mut pending) = (JoinSet::new(), PendingConnections::default());
+    let mut connections = JoinSet::new();
+    let mut pending = PendingConnections::default();
     loop {
         while connections.try_join_next().is_some() {}
         let Ok((stream, from)) = listener.accept().await else {
@@ -66,7 +67,8 @@ impl Endpoints {
     async fn serve_connection(self: Arc<Self>, stream: TcpStream, pending: PendingConnection) {
         let (admit, mut admitted) = mpsc::channel(1);
         let service = service_fn(move |request: Request<Incoming>| {
-            let (endpoints, admit) = (self.clone(), admit.clone());
+            let endpoints = self.clone();
+            let admit = admit.clone();
             async move {
                 let path = request.uri().path();
                 let permit = if path == METRICS_PATH { endpoints.scrapes.clone().acquire_owned().await.ok() } else { None };
@@ -136,7 +138,8 @@ impl Endpoints {
 
     /// Damage that no replica can repair does not count: taking the node out of service would only hide its intact records.
     fn is_repairing(&self) -> bool {
-        let (faults, activity) = (self.node.partitions.faults(), self.node.partitions.activity());
+        let faults = self.node.partitions.faults();
+        let activity = self.node.partitions.activity();
         // The counters spare a healthy node the partition locks, which a hanging disk may hold.
         faults.damaged_files.load(Ordering::Relaxed) > faults.repaired_files.load(Ordering::Relaxed)
             && activity.members(PartitionSet::Active).iter().any(|partition| {
@@ -158,7 +161,8 @@ impl Endpoints {
 /// and match on `HTTP/1.1 200`. Every response has a length and closes the connection, so HTTP/1.0 clients can read it.
 async fn as_http_1_1(stream: TcpStream) -> Option<impl AsyncRead + AsyncWrite + Unpin> {
     let (reader, writer) = stream.into_split();
-    let (mut reader, mut line) = (BufReader::new(reader), Vec::new());
+    let mut reader = BufReader::new(reader);
+    let mut line = Vec::new();
     (&mut reader).take(limits::MONITOR_REQUEST_BYTES_MAX as u64).read_until(b'\n', &mut line).await.ok()?;
     let unversioned = line.trim_ascii().strip_suffix(b" HTTP/1.0").unwrap_or(line.trim_ascii());
     if line.ends_with(b"\n") && unversioned.split(|byte| *byte == b' ').count() == 2 {

@@ -335,7 +335,8 @@ impl Peers {
         let dialing = async {
             gate.pass().await;
             let stream = connect_to(&resolved.map_or_else(|| address.to_owned(), |at| at.to_string())).await?;
-            let (resolved_address, destination) = (stream.peer_addr().ok(), security::Destination { id: to, address, class, gate });
+            let resolved_address = stream.peer_addr().ok();
+            let destination = security::Destination { id: to, address, class, gate };
             // Boxed because TLS state is large, and would be part of the future of every request.
             Box::pin(self.security.initiate(stream, destination, &config))
                 .await

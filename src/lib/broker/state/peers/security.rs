@@ -83,7 +83,9 @@ impl PeerSecurity {
         let connected = handshake.await;
         match &connected {
             Ok((_, info)) if class == PeerConnectionClass::Raft => {
-                let (peer, protocol_version, tls) = (id.get(), info.version, tls.is_some());
+                let peer = id.get();
+                let protocol_version = info.version;
+                let tls = tls.is_some();
                 tracing::info!(target: "klog::broker", node = config.me.map(BrokerId::get), peer, protocol_version, tls, "connected to node");
                 if let Some(theirs) = info.authorizer.clone().filter(|theirs| *theirs != self.authorizer) {
                     self.notices.log_once(&Notice::AuthorizerMismatch { id, ours: self.authorizer.clone(), theirs });

@@ -116,7 +116,8 @@ impl Membership {
     }
 
     fn set_timer(&mut self, at: Option<Tick>) {
-        let (previous, mut timers) = (std::mem::replace(&mut self.timer, at), self.activity.timers.locked());
+        let previous = std::mem::replace(&mut self.timer, at);
+        let mut timers = self.activity.timers.locked();
         if let Some(previous) = previous {
             timers.remove(&(previous, self.address()));
         }
@@ -165,7 +166,8 @@ pub(super) fn update(driver: &mut Driver<BrokerObserver>) {
     let offsets = offsets_of(driver);
     let is_active = offsets.is_some() && (driver.observer.membership.is_member[PartitionSet::Active as usize] || driver.has_pending_work());
     let non_empty = driver.log().filter(|log| log.start() < log.end());
-    let (is_non_empty, is_compacted) = (non_empty.is_some(), non_empty.is_some_and(|log| log.config().topic.compact));
+    let is_non_empty = non_empty.is_some();
+    let is_compacted = non_empty.is_some_and(|log| log.config().topic.compact);
 
     let membership = &mut driver.observer.membership;
     membership.releases_count += 1;
@@ -189,6 +191,7 @@ pub(super) fn update(driver: &mut Driver<BrokerObserver>) {
 }
 
 fn offsets_of(driver: &Driver<BrokerObserver>) -> Option<ReplicaOffsets> {
-    let (log, high_watermark) = (driver.log()?, driver.replica().high_watermark());
+    let log = driver.log()?;
+    let high_watermark = driver.replica().high_watermark();
     Some(ReplicaOffsets { recovery_point: log.sealed_end(), start: log.start(), high_watermark, cleaned_to: log.cleaned_to() })
 }

@@ -122,7 +122,8 @@ impl Partition {
         if self.with_log(Log::must_flush_for_compaction) == Some(true) && !self.flush_all(now) {
             return Ok(false);
         }
-        let (from, to) = (self.with_log(Log::cleaned_to), Some(job.end()));
+        let from = self.with_log(Log::cleaned_to);
+        let to = Some(job.end());
         job.within(keys_bytes_max).run(|segment| self.lock().apply_compaction(segment)).inspect_err(|error| {
             if let (LogError::Io { source, .. }, Some(end)) = (error, to) {
                 self.suspect_after(source, end);

@@ -55,7 +55,8 @@ impl Partition {
         let isr = self.lock().replica().assignment().isr.clone();
         let mut peers: Vec<RepairSource<'_>> =
             ids.iter().map(|id| RepairSource::new(move |from| read(*id, from)).in_sync(isr.contains(id))).collect();
-        let (mut from, mut outcome) = (Offset::ZERO, Ok(()));
+        let mut from = Offset::ZERO;
+        let mut outcome = Ok(());
         while let Some(job) = self.with_log_for_repair(|log| log.repair_job(from, now)).transpose().map_err(io::Error::other)?.flatten() {
             from = job.end();
             let repaired = job.run(&mut peers).and_then(|mut made| {

@@ -45,7 +45,8 @@ async fn a_panic_under_the_lock_releases_waiting_requests_at_once() {
     let dir = tempfile::tempdir().expect("temp dir");
     let partition = leader(dir.path());
     let wait = || partition.committed(offset(1), epoch(0), TICK, TICK.plus_ms(60_000));
-    let (produce, fetch) = (wait(), Arc::<Waiter>::default().watch(0));
+    let produce = wait();
+    let fetch = Arc::<Waiter>::default().watch(0);
     partition.watch(Reader::Consumer, &fetch);
     panic_under_lock(&partition);
     assert!(fetch.has_changed());
@@ -92,7 +93,8 @@ async fn locking_during_an_unrelated_panic_keeps_the_partition_online() {
 fn catch_up(partition: &Partition) {
     let follower = BrokerId::new(2).expect("valid id");
     let by = Reader::Replica(FetchingFollower { id: follower, broker_epoch: None, log_start: None, look: ReadPhase::First { at: TICK } });
-    let (isolation, source) = (Isolation::Uncommitted, ReadFrom::Disk);
+    let isolation = Isolation::Uncommitted;
+    let source = ReadFrom::Disk;
     let params = ReadParams {
         from: 1,
         bytes_max: 0,

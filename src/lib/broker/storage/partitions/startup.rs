@@ -134,12 +134,15 @@ impl Partitions {
         checkpointed: &CheckpointedOffsets,
         scan: &DirectoryScan,
     ) -> Vec<(TopicId, PartitionIndex)> {
-        let (table, mut short, mut high_watermarks) = (self.table(), Vec::new(), checkpointed.high_watermarks.clone());
+        let table = self.table();
+        let mut short = Vec::new();
+        let mut high_watermarks = checkpointed.high_watermarks.clone();
         for (tp, committed) in &checkpointed.high_watermarks {
             let Some(topic) = image.topic(tp.topic.as_str()) else { continue };
             let opened = table.topic_by_id(topic.id).and_then(|opened| opened.partition(tp.partition.get()));
             let Some(end) = opened.and_then(|opened| opened.with_log(Log::end)).filter(|end| end < committed) else { continue };
-            let (dir, committed) = (self.shared.dir.partition(tp), *committed);
+            let dir = self.shared.dir.partition(tp);
+            let committed = *committed;
             let is_only_copy = topic.partition(tp.partition).is_some_and(|partition| partition.replicas.len() == 1);
             self.shared.notices.log_once(&if is_only_copy {
                 Notice::RecordsLost { folder: dir, end, committed }
@@ -169,7 +172,9 @@ impl Partitions {
         checkpointed: &CheckpointedOffsets,
         short: &[(TopicId, PartitionIndex)],
     ) -> Vec<(TopicId, PartitionIndex)> {
-        let (table, short, mut bare) = (self.table(), BTreeSet::from_iter(short), Vec::new());
+        let table = self.table();
+        let short = BTreeSet::from_iter(short);
+        let mut bare = Vec::new();
         for topic in image.topics() {
             let Some(opened) = table.topic_by_id(topic.id) else { continue };
             for (index, state) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
@@ -258,7 +263,8 @@ impl UnassignedDirectory {
             Some(partition) if partition.replicas.len() > 1 && unclean_epoch.is_none() => PartitionFate::Reassigned,
             Some(_) | None => PartitionFate::Unexplained,
         };
-        let (is_alone, has_crashed) = (image.brokers().len() == 1, checkpointed.shutdown != Shutdown::Clean);
+        let is_alone = image.brokers().len() == 1;
+        let has_crashed = checkpointed.shutdown != Shutdown::Clean;
         UnassignedDirectory { is_alone, has_crashed, is_checkpointed: checkpointed.high_watermarks.contains_key(&found.tp), partition }
     }
 
@@ -287,7 +293,9 @@ mod tests {
 
     #[test]
     fn a_running_node_deletes_only_the_topics_that_a_snapshot_lists_as_deleted() {
-        let (me, none, clock) = (BrokerId::new(1).expect("an id"), Settings::new(), SystemClock::default());
+        let me = BrokerId::new(1).expect("an id");
+        let none = Settings::new();
+        let clock = SystemClock::default();
         let id_of = |name: &str| TopicId::from_random([name.as_bytes()[0]; 16]);
         let image_of = |names: &[&str]| {
             let mut image = ClusterImage::default();
@@ -298,7 +306,8 @@ mod tests {
             }
             image
         };
-        let (before, mut snapshot) = (image_of(&["deleted", "forgotten"]), image_of(&["deleted"]));
+        let before = image_of(&["deleted", "forgotten"]);
+        let mut snapshot = image_of(&["deleted"]);
         snapshot.apply(&Record::RemoveTopic { id: id_of("deleted") });
         let target = |image| ReconcileTarget { image, layers: Layers { node: &none, cluster: &none, fixed: &none }, clock: &clock };
         let data = tempfile::tempdir().expect("a directory");

@@ -20,7 +20,8 @@ fn id(incarnation: u8) -> TopicId {
 
 /// Creates topic `t` with one partition that this node leads.
 fn create_topic(image: &mut ClusterImage, incarnation: u8) {
-    let (name, index) = (TopicName::new("t").expect("a name"), PartitionIndex::new(0).expect("a number"));
+    let name = TopicName::new("t").expect("a name");
+    let index = PartitionIndex::new(0).expect("a number");
     let partition = controller::Partition { replicas: vec![me()], isr: vec![me()], leader: Some(me()), ..controller::Partition::default() };
     image.apply(&Record::Topic { name, id: id(incarnation) });
     image.apply(&Record::Partition { topic: id(incarnation), index, partition });
@@ -201,7 +202,9 @@ fn leadership_survives_isolation() {
 /// Enables compaction and appends three values of one key, each in its own segment.
 fn append_keyed(partition: &Arc<Partition>, clock: &SystemClock) -> [Offset; 3] {
     let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
-    (config.topic.compact, config.topic.segment_bytes, config.topic.min_cleanable_dirty_ratio) = (true, 100, 0.0);
+    config.topic.compact = true;
+    config.topic.segment_bytes = 100;
+    config.topic.min_cleanable_dirty_ratio = 0.0;
     partition.configure(clock.tick(), &Arc::new(config));
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(0, Some(b"k"), Some(b"v"), &[]).expect("fits");
@@ -213,7 +216,8 @@ fn append_keyed(partition: &Arc<Partition>, clock: &SystemClock) -> [Offset; 3] 
 #[test]
 fn marker_in_the_active_segment_is_flushed_before_compaction() {
     let (_folder, _image, partitions) = filled();
-    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let partition = partition(&partitions);
+    let clock = SystemClock::default();
     append_keyed(&partition, &clock);
     let end = EndTxn { producer_id: 5, producer_epoch: 0, commits: true, coordinator_epoch: 0, epoch_is_raised: false };
     partition.append(&ValidBatch::marker(&end, clock.wall()), Acks::All, clock.tick(), clock.wall()).expect("appends");
@@ -227,7 +231,8 @@ fn marker_in_the_active_segment_is_flushed_before_compaction() {
 #[test]
 fn only_flushed_segments_are_compacted() {
     let (_folder, _image, partitions) = filled();
-    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let partition = partition(&partitions);
+    let clock = SystemClock::default();
     let offsets = append_keyed(&partition, &clock);
     let compacted_to =
         || partitions.compact(&clock, usize::MAX).1.ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
@@ -239,7 +244,8 @@ fn only_flushed_segments_are_compacted() {
 #[test]
 fn compaction_reports_a_full_key_map() {
     let (_folder, _image, partitions) = filled();
-    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let partition = partition(&partitions);
+    let clock = SystemClock::default();
     let offsets = append_keyed(&partition, &clock);
     partitions.flush_closed(&clock).expect("syncs");
     let rounds_count = (1..99).find(|_| matches!(partitions.compact(&clock, 0), (false, Ok(()))));
@@ -250,7 +256,8 @@ fn compaction_reports_a_full_key_map() {
 #[test]
 fn housekeeping_deletes_all_due_segments_in_bounded_steps() {
     let (_folder, _image, partitions) = filled();
-    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let partition = partition(&partitions);
+    let clock = SystemClock::default();
     (0..70).for_each(|_| _ = append_keyed(&partition, &clock));
     let segments_count = || partition.with_log(Log::segments_count).expect("is open");
     let before = segments_count();
@@ -264,7 +271,8 @@ fn housekeeping_deletes_all_due_segments_in_bounded_steps() {
 #[test]
 fn flush_syncs_all_segments_in_bounded_jobs() {
     let (_folder, _image, partitions) = filled();
-    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let partition = partition(&partitions);
+    let clock = SystemClock::default();
     let append = || (0..25).flat_map(|_| append_keyed(&partition, &clock)).last().expect("some");
     let last = append();
     let job = partition.with_log(Log::flush_job).expect("is open").expect("is not poisoned").expect("is due");
@@ -280,7 +288,8 @@ fn flush_syncs_all_segments_in_bounded_jobs() {
 #[test]
 fn retried_batch_is_rejected_after_a_failed_flush() {
     let (dir, _image, partitions) = filled();
-    let (partition, clock) = (partition(&partitions), SystemClock::default());
+    let partition = partition(&partitions);
+    let clock = SystemClock::default();
     let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
     config.topic.flush_messages = Some(1);
     partition.configure(clock.tick(), &Arc::new(config));
@@ -324,13 +333,16 @@ fn directory_without_an_id_is_not_adopted_by_a_topic_created_during_downtime() {
 #[test]
 fn follower_checkpoints_its_new_start_offset_before_fetching() {
     let (_folder, mut image, partitions) = filled();
-    let (other, clock) = (BrokerId::new(2).expect("not negative"), SystemClock::default());
-    let (replicas, leader_epoch) = (vec![other, me()], LeaderEpoch::new(1).expect("not negative"));
+    let other = BrokerId::new(2).expect("not negative");
+    let clock = SystemClock::default();
+    let replicas = vec![other, me()];
+    let leader_epoch = LeaderEpoch::new(1).expect("not negative");
     let led =
         controller::Partition { replicas, isr: vec![other], leader: Some(other), leader_epoch, partition_epoch: 1, ..Default::default() };
     image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: led });
     with_target(&image, |target| partitions.follow(target)).expect("follows");
-    let (follower, offset) = (partition(&partitions), |at| Offset::new(at).expect("not negative"));
+    let follower = partition(&partitions);
+    let offset = |at| Offset::new(at).expect("not negative");
     let (fetch, _) = follower.copy_ask().expect("it follows");
     let copied = follower.copied(&fetch, LeaderFetchResult::Range { start: offset(15), end: offset(30) }, clock.tick(), clock.wall());
     assert_eq!(copied.expect("restarts the log"), FetcherAction::NoteStart);

@@ -142,7 +142,8 @@ impl Partitions {
     }
 
     fn log_out_of_capacity(&self, count: usize, largest: &TopicName) {
-        let (node, memory_mib) = (self.shared.me.get(), self.shared.memory_bytes >> 20);
+        let node = self.shared.me.get();
+        let memory_mib = self.shared.memory_bytes >> 20;
         tracing::error!(
             target: "klog::broker", node, event = "too_many_replicas",
             "{count} partition replicas are offline, because they do not fit in {memory_mib} MiB of memory: delete or reassign topics, \

@@ -32,7 +32,8 @@ impl LeaderCompaction {
     }
 
     pub(crate) fn decode(field: &ResponseSnapshotId) -> Option<LeaderCompaction> {
-        let (removal_offset, flags) = (Offset::new(field.end_offset)?, field.epoch);
+        let removal_offset = Offset::new(field.end_offset)?;
+        let flags = field.epoch;
         Some(LeaderCompaction { removal_offset, is_clean: flags & IS_CLEAN != 0, must_compact: flags & MUST_COMPACT != 0 })
     }
 }

@@ -313,7 +313,9 @@ fn follower_error_falls_back_to_the_leader() {
 #[test]
 fn unresponsive_follower_falls_back_to_the_leader() {
     let (mut fetcher, leader, fetches) = setup();
-    let (tp, follower, now) = (fetches.into_keys().next().expect("exists"), BrokerId::new(2).expect("valid"), Instant::now());
+    let tp = fetches.into_keys().next().expect("exists");
+    let follower = BrokerId::new(2).expect("valid");
+    let now = Instant::now();
     let both = vec![leader, follower];
     let partition = PartitionInfo {
         index: tp.partition,

@@ -70,7 +70,8 @@ fn range(members: &[&MemberSubscription], topics: &BTreeMap<TopicName, usize>, a
         if subscribers.is_empty() {
             continue;
         }
-        let (each, more) = (count / subscribers.len(), count % subscribers.len());
+        let each = count / subscribers.len();
+        let more = count % subscribers.len();
         let mut all = partitions(topic, *count);
         for (nth, subscriber) in subscribers.iter().enumerate() {
             let share = all.by_ref().take(each + usize::from(nth < more));
@@ -324,7 +325,8 @@ mod tests {
                 second = assign(assignor, &next, &topics);
             }
             let loads: Vec<usize> = second.values().map(BTreeSet::len).collect();
-            let (least, most) = (loads.iter().min().copied().unwrap_or(0), loads.iter().max().copied().unwrap_or(0));
+            let least = loads.iter().min().copied().unwrap_or(0);
+            let most = loads.iter().max().copied().unwrap_or(0);
             prop_assert!(most <= least + 1, "{loads:?}");
             prop_assert_eq!(loads.iter().sum::<usize>(), partitions_count);
             let kept: usize = second.iter().map(|(id, tps)| tps.intersection(&owned(id)).count()).sum();

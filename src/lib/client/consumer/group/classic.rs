@@ -70,11 +70,14 @@ impl Protocol for ClassicProtocol {
     async fn heartbeat(&mut self) -> Result<Duration, Interrupt> {
         self.member.check_poll_interval().await?;
         let result = self.send_heartbeat().await;
-        let (member, heartbeats) = (&mut self.member, &mut self.heartbeats);
-        let (interval, session_timeout) = (member.shared.config.heartbeat_interval, member.shared.config.session_timeout);
+        let member = &mut self.member;
+        let heartbeats = &mut self.heartbeats;
+        let interval = member.shared.config.heartbeat_interval;
+        let session_timeout = member.shared.config.session_timeout;
         match result {
             Ok(()) => {
-                (heartbeats.last_success, heartbeats.failures) = (Instant::now(), 0);
+                heartbeats.last_success = Instant::now();
+                heartbeats.failures = 0;
                 heartbeats.successes = heartbeats.successes.saturating_add(1);
                 member.shared.reassign_recovered(&member.client.cluster());
                 if !member.is_announced && heartbeats.successes >= STABLE_HEARTBEATS {
@@ -110,7 +113,8 @@ impl Protocol for ClassicProtocol {
 
 impl ClassicProtocol {
     pub fn new(member: Member) -> ClassicProtocol {
-        let (previous, topics) = (BTreeSet::new(), BTreeSet::new());
+        let previous = BTreeSet::new();
+        let topics = BTreeSet::new();
         ClassicProtocol {
             member,
             previous,
@@ -133,7 +137,8 @@ impl ClassicProtocol {
         self.topics = self.subscribed_topics().await.map_err(Interrupt::Retriable)?;
         let may_be_restart = self.member.id.is_empty() && self.member.instance_id().is_some();
         let joined = self.join_group().await?;
-        (self.member.id, self.member.epoch) = (joined.member_id.clone(), Some(joined.generation_id));
+        self.member.id = joined.member_id.clone();
+        self.member.epoch = Some(joined.generation_id);
         self.member.publish();
         let protocol = joined.protocol_name.clone().unwrap_or_default();
         // The assignor that the group chose decides this. It can be eager although this member prefers a cooperative one, or vice versa.
@@ -187,7 +192,8 @@ impl ClassicProtocol {
 
     async fn join_group(&mut self) -> Result<JoinGroupResponse, Interrupt> {
         for _ in 0..2 {
-            let (member, config) = (&self.member, &self.member.shared.config);
+            let member = &self.member;
+            let config = &self.member.shared.config;
             let protocol = |assignor: &Assignor| {
                 let subscription = Subscription {
                     topics: self.topics.iter().map(ToString::to_string).collect(),
@@ -240,7 +246,8 @@ impl ClassicProtocol {
     async fn probe(&self, coordinator: BrokerId) -> ClientError {
         let Member { client, shared, .. } = &self.member;
         let request = MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..MetadataRequest::default() };
-        let (started, config) = (Instant::now(), client.config());
+        let started = Instant::now();
+        let config = client.config();
         loop {
             tokio::time::sleep(shared.config.heartbeat_interval).await;
             if let Err(error) = client.request(Target::Broker(coordinator), &request).send().await {
@@ -308,7 +315,8 @@ impl ClassicProtocol {
 
     /// Fetches the partition counts. A missing topic counts as 0, so that its creation is detected as a change.
     async fn partition_counts(&self, topics: BTreeSet<TopicName>) -> Result<PartitionCounts, ClientError> {
-        let (client, names) = (&self.member.client, Vec::from_iter(topics));
+        let client = &self.member.client;
+        let names = Vec::from_iter(topics);
         let known: Vec<&TopicName> = names.iter().filter(|name| client.cluster().topics.contains_key(*name)).collect();
         let mut cluster = client.metadata(Topics::Named(&names)).await?;
         // A lagging broker reports a new topic as unknown, like a deleted one. It would then stay unassigned until the next check.
@@ -332,7 +340,8 @@ impl ClassicProtocol {
 
     /// Revokes and adds partitions. Unless the assignment `is_complete`, more may follow once other members have revoked them.
     async fn apply_assignment(&mut self, assigned: BTreeSet<TopicPartition>, is_complete: bool) -> Result<(), Interrupt> {
-        let (revoked, added) = (&self.member.owned - &assigned, &assigned - &self.member.owned);
+        let revoked = &self.member.owned - &assigned;
+        let added = &assigned - &self.member.owned;
         let mut topics: Vec<TopicName> = added.iter().map(|tp| tp.topic.clone()).collect();
         topics.dedup();
         // Cached topics are refreshed too, because the committed offsets may belong to a recreated topic.

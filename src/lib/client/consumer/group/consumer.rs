@@ -88,7 +88,8 @@ impl ConsumerProtocol {
         // On a command line, an id with a leading dash would look like a flag.
         member.id = random_member_id().replacen('-', "m", 1);
         member.shared.state().is_assigned_by_id = true;
-        let (interval, joined) = (Duration::ZERO, Instant::now());
+        let interval = Duration::ZERO;
+        let joined = Instant::now();
         ConsumerProtocol { member, interval, topic_ids: TopicIds::new(), target: None, joined, needs_full_heartbeat: true }
     }
 
@@ -119,7 +120,8 @@ impl ConsumerProtocol {
             self.revoke(&revoked).await?;
         }
         let added = self.member.visible(&(&assigned - &self.member.owned));
-        (self.member.owned, self.topic_ids) = (assigned, topic_ids);
+        self.member.owned = assigned;
+        self.topic_ids = topic_ids;
         if !added.is_empty() {
             // More may follow: the partitions of a crashed member, or those that a static member did not own before its restart.
             self.member.is_announced = false;
@@ -167,7 +169,8 @@ impl ConsumerProtocol {
             self.member.refresh_metadata().await?;
             names = cached_names();
         }
-        let (mut assigned, mut topic_ids) = (BTreeSet::new(), TopicIds::new());
+        let mut assigned = BTreeSet::new();
+        let mut topic_ids = TopicIds::new();
         for topic in target {
             let Some(name) = names.get(&topic.topic_id) else { continue };
             topic_ids.insert(name.clone(), topic.topic_id);
@@ -178,7 +181,8 @@ impl ConsumerProtocol {
     }
 
     async fn send_heartbeat(&mut self, kind: HeartbeatKind) -> Result<(), Interrupt> {
-        let (client, request) = (&self.member.client, self.request(kind));
+        let client = &self.member.client;
+        let request = self.request(kind);
         let coordinator = client.coordinator(&self.member.group).await?;
         let connection = client.connection_to(coordinator, ConnectionClass::General).await?;
         let unsupported = || connection.unsupported(CONSUMER_PROTOCOL.to_owned());

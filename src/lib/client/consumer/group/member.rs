@@ -64,7 +64,8 @@ pub(in crate::client::consumer) async fn leave(client: &Client, shared: &Shared,
 
 impl Member {
     pub fn new(client: Client, shared: Arc<Shared>, group: String, subscribed: Subscribed) -> Member {
-        let (id, owned) = (String::new(), BTreeSet::new());
+        let id = String::new();
+        let owned = BTreeSet::new();
         Member { client, shared, group, subscribed, id, epoch: None, owned, is_announced: false, failures: 0 }
     }
 

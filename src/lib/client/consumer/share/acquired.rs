@@ -87,7 +87,8 @@ impl ShareRecords {
             return Err(corrupt("the acquired offset ranges are invalid".to_owned()));
         };
         // A size limit can cut off a batch after the acquired ones, so stop at the last of those.
-        let (mut bytes_len, mut is_complete) = (0, false);
+        let mut bytes_len = 0;
+        let mut is_complete = false;
         for batch in split_batches(&records) {
             let batch = batch.map_err(|error| corrupt(error.to_string()))?;
             if check_crcs {
@@ -103,7 +104,8 @@ impl ShareRecords {
             return Err(corrupt("an acquired batch is truncated".to_owned()));
         }
         let fetched = Fetched { records: records.slice(..bytes_len), ..Fetched::jump(tp.clone(), start, end) };
-        let (mut deliveries, mut ranges) = (Vec::new(), acquired.iter().peekable());
+        let mut deliveries = Vec::new();
+        let mut ranges = acquired.iter().peekable();
         let _ = fetched.for_each(|record| {
             while ranges.next_if(|range| range.last_offset < record.offset.get()).is_some() {}
             let Some(range) = ranges.peek() else { return ControlFlow::Break(()) };
@@ -120,7 +122,8 @@ impl ShareRecords {
 
     /// Returns the first and last offset of each acquired range without records: transaction markers and compacted offsets.
     pub(super) fn gaps(&self, acquired: &[AcquiredRecords]) -> Vec<(i64, i64)> {
-        let (mut gaps, mut offsets) = (Vec::new(), self.deliveries.iter().map(|delivery| delivery.offset.get()).peekable());
+        let mut gaps = Vec::new();
+        let mut offsets = self.deliveries.iter().map(|delivery| delivery.offset.get()).peekable();
         for range in acquired {
             let mut first = range.first_offset;
             while first <= range.last_offset {

@@ -71,7 +71,8 @@ impl ShareProtocol {
         let key = CoordinatorKey::group(group);
         let response = client.request(Target::Coordinator(&key), &request).retry(|response| response.error_code).send().await?;
         if self.epoch != JOIN_EPOCH && is_fenced(response.error_code.into()) {
-            (self.epoch, self.has_all_topics) = (JOIN_EPOCH, false);
+            self.epoch = JOIN_EPOCH;
+            self.has_all_topics = false;
             return Ok(());
         }
         ClientError::check(|| self.subject(), response.error_code, response.error_message)?;
@@ -97,6 +98,7 @@ pub(super) async fn leave(shared: &Shared) {
 }
 
 fn request(shared: &Shared, member_epoch: i32) -> ShareGroupHeartbeatRequest {
-    let (group_id, member_id) = (shared.group.clone(), shared.member_id.clone());
+    let group_id = shared.group.clone();
+    let member_id = shared.member_id.clone();
     ShareGroupHeartbeatRequest { group_id, member_id, member_epoch, rack_id: None, subscribed_topic_names: None }
 }

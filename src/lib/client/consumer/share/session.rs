@@ -130,7 +130,8 @@ impl Session {
     }
 
     pub fn fetch_request(&mut self, fetch_id: u64, records_max: usize, template: ShareFetchRequest) -> ShareFetchRequest {
-        (self.fetch_id, self.in_flight) = (fetch_id, Some(InFlight::Fetch { records_max }));
+        self.fetch_id = fetch_id;
+        self.in_flight = Some(InFlight::Fetch { records_max });
         self.locks.retain(|key, locks| self.assigned.contains_key(key) || !locks.is_empty());
         for (key, tp) in &self.assigned {
             self.locks.entry(*key).or_insert_with(|| Locks {

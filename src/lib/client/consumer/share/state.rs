@@ -171,7 +171,8 @@ impl State {
 
     /// Divides the unreserved credit between the sessions. If there is too little for all, they take turns.
     fn add_fetches(&mut self, now: Instant, requests: &mut Vec<(BrokerId, Request)>) {
-        let (mut free, mut waiting) = (self.credit, Vec::new());
+        let mut free = self.credit;
+        let mut waiting = Vec::new();
         for (broker, session) in &mut self.sessions {
             if let Some(InFlight::Fetch { records_max }) = session.in_flight {
                 free = free.saturating_sub(records_max);

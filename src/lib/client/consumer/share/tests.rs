@@ -63,7 +63,8 @@ impl Script {
 
     fn fetched(&mut self, broker: i32, batch: Vec<u8>, acquired: &[(i64, i64)]) {
         let range = |&(first_offset, last_offset): &(i64, i64)| fetch::AcquiredRecords { first_offset, last_offset, delivery_count: 1 };
-        let (records, acquired_records) = (Records::Here(batch.into()), acquired.iter().map(range).collect());
+        let records = Records::Here(batch.into());
+        let acquired_records = acquired.iter().map(range).collect();
         let partitions = vec![fetch::ResponsePartition { partition_index: broker, records, acquired_records, ..Default::default() }];
         let responses = vec![fetch::ResponseTopic { topic_id: topic_id(), partitions }];
         let response = fetch::ShareFetchResponse { acquisition_lock_timeout_ms: 30_000, responses, ..Default::default() };
@@ -119,7 +120,8 @@ fn only_acquired_records_are_delivered_and_missing_offsets_are_gaps() {
 
 #[test]
 fn corrupt_responses_are_errors_and_never_gaps() {
-    let (mut flipped, mut truncated) = (batch(&[0]), batch(&[0]));
+    let mut flipped = batch(&[0]);
+    let mut truncated = batch(&[0]);
     *flipped.iter_mut().nth_back(1).unwrap() ^= 1;
     truncated.pop();
     for (batch, range) in

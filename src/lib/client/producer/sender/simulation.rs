@@ -150,7 +150,8 @@ impl World {
 }
 
 fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
-    let (has_all_faults, loses) = (faults == Faults::All, faults != Faults::InvalidRecords);
+    let has_all_faults = faults == Faults::All;
+    let loses = faults != Faults::InvalidRecords;
     let mut random = fastrand::Rng::with_seed(seed);
     let (mut sender, tp) = sender();
     let outcomes = Arc::new(Mutex::new(BTreeMap::new()));
@@ -195,7 +196,8 @@ fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
         }
     }
     world.finish(seed);
-    let (log, outcomes) = (&world.leader.log, lock(&outcomes));
+    let log = &world.leader.log;
+    let outcomes = lock(&outcomes);
     assert!(log.is_sorted_by(|one, next| one < next), "seed {seed}: duplicated or reordered: {log:?}");
     assert_eq!(outcomes.len() as u64, world.pushed, "seed {seed}");
     for (number, outcome) in outcomes.iter() {

@@ -160,7 +160,8 @@ fn acknowledgement_after_a_gap_replaces_the_producer_id() {
         push(sender, &tp, 1, b"v");
         vec![(tp.clone(), batch)]
     };
-    let (first, second) = (next_request(&mut sender), next_request(&mut sender));
+    let first = next_request(&mut sender);
+    let second = next_request(&mut sender);
     sender.on_response(response_with(ErrorCode::InvalidRecord), first);
     assert_eq!(sender.identity, IdentityState::Valid(IDENTITY));
     // The broker had lost the producer state.
@@ -266,7 +267,8 @@ async fn send_now_applies_until_the_batch_is_sent() {
 #[tokio::test]
 async fn long_wait_for_a_leader_is_reported_as_a_stall() {
     let (mut sender, tp) = sender();
-    let (now, status) = (Instant::now(), Arc::clone(&sender.accumulator.retry_status));
+    let now = Instant::now();
+    let status = Arc::clone(&sender.accumulator.retry_status);
     let set_leader = |sender: &Sender, leader| {
         let partition = PartitionInfo {
             index: tp.partition,
@@ -318,7 +320,8 @@ async fn deferred_partitions_are_sent_between_scans() {
     sender.on_task_result(TaskResult::Connected(leader, connected));
     sender.client.update_cluster(|cluster| cluster.topics = [(first.topic.clone(), topic)].into());
 
-    let (start, ms) = (Instant::now(), Duration::from_millis(1));
+    let start = Instant::now();
+    let ms = Duration::from_millis(1);
     let next_scan = start + sender.scan_interval();
     let sent_count = |sender: &Sender| sender.partitions.values().filter(|send_state| send_state.is_in_flight()).count();
     sender.dispatch(start).await;

@@ -62,7 +62,8 @@ impl AwsCredentials {
             }
         }
         let command = SecretCommand::new("aws", cli_arguments(aws), Arc::clone(&aws.cache));
-        let (timeout, diagnostics) = (options.command_timeout(), &options.diagnostics);
+        let timeout = options.command_timeout();
+        let diagnostics = &options.diagnostics;
         let output = command.get(Invocation { timeout, parse: check_output, failure: AuthFailure::AwsCredentials, diagnostics }).await?;
         let (credentials, _) = parse_output(output.text.reveal()).expect("the output was checked before it was cached");
         Ok(AwsCredentials { output: Some(output), ..credentials })
@@ -105,7 +106,8 @@ pub fn read_profile(file: SharedFile, options: &ConnectOptions) -> Result<(BTree
 
 /// Returns the settings of the section `[NAME]` or `[profile NAME]` of an INI file.
 fn profile_settings(text: &str, profile: &str) -> BTreeMap<String, String> {
-    let (mut settings, mut is_inside) = (BTreeMap::new(), false);
+    let mut settings = BTreeMap::new();
+    let mut is_inside = false;
     for line in text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';'])) {
         if let Some((section, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             is_inside = section.trim().trim_start_matches("profile ").trim() == profile;

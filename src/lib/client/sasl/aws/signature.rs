@@ -14,7 +14,8 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 
 /// Returns the query parameters of a signed `GET https://{host}/`.
 pub fn presign(credentials: &AwsCredentials, host: &str, region: &str, now: Timestamp) -> Vec<(&'static str, String)> {
-    let (date, time) = (now.strftime("%Y%m%d").to_string(), now.strftime("%Y%m%dT%H%M%SZ").to_string());
+    let date = now.strftime("%Y%m%d").to_string();
+    let time = now.strftime("%Y%m%dT%H%M%SZ").to_string();
     let scope_parts = [date.as_str(), region, "kafka-cluster", "aws4_request"];
     let scope = scope_parts.join("/");
     // The signature covers the parameters sorted by name.

@@ -76,7 +76,8 @@ impl<'f> RecordParser<'f> {
     ) -> Result<ParseStep<'a>, InputError> {
         while let Some(stored) = ahead.records.pop_front_if(|stored| stored.input.start <= position) {
             if (stored.input.start, stored.state_before) == (position, self.documents) {
-                (self.line, self.documents) = (self.line + stored.lines_count, stored.state_after);
+                self.line = self.line + stored.lines_count;
+                self.documents = stored.state_after;
                 return Ok(ParseStep::Record(stored.to_record(&ahead.bytes), stored.input.len()));
             }
         }
@@ -110,15 +111,18 @@ impl Lookahead<'_> {
 
     /// Stores consecutive records from the start of `range`, and returns the position from which to guess again.
     fn parse_run(&mut self, input: &[u8], range: Range<usize>, ahead: &mut ParsedAhead) -> usize {
-        let (mut position, warnings_count) = (range.start, self.parser.warnings.0.len());
+        let mut position = range.start;
+        let warnings_count = self.parser.warnings.0.len();
         self.parser.documents = self.state;
         while position < range.end && ahead.bytes.len() < STORED_BYTES_MAX {
-            let (line, state) = (self.parser.line, self.parser.documents);
+            let line = self.parser.line;
+            let state = self.parser.documents;
             match self.parser.step(&input[position..], false) {
                 Ok(ParseStep::Record(record, consumed)) => {
                     let stored = StoredRecord::new(&record, position..position + consumed, state, &mut ahead.bytes);
                     if self.parser.warnings.0.len() == warnings_count {
-                        let (lines_count, state_after) = (self.parser.line - line, self.parser.documents);
+                        let lines_count = self.parser.line - line;
+                        let state_after = self.parser.documents;
                         ahead.records.push_back(StoredRecord { lines_count, state_after, ..stored });
                     }
                     position += consumed;
@@ -189,8 +193,13 @@ mod tests {
     /// Returns each step with its line and the warnings after it, and the number of records that were taken from a lookahead. That
     /// starts after the first record, and parses ranges of `range_len` bytes.
     fn steps(framing: &Framing, input: &[u8], range_len: Option<usize>) -> (Vec<String>, usize) {
-        let (mut parser, mut ahead) = (RecordParser::new(framing), ParsedAhead::default());
-        let (mut steps, mut position, mut parsed_to, mut hits, mut lookahead) = (Vec::new(), 0, 0, 0, None);
+        let mut parser = RecordParser::new(framing);
+        let mut ahead = ParsedAhead::default();
+        let mut steps = Vec::new();
+        let mut position = 0;
+        let mut parsed_to = 0;
+        let mut hits = 0;
+        let mut lookahead = None;
         loop {
             lookahead = lookahead.or_else(|| parser.lookahead());
             while let (Some(lookahead), Some(len), true) = (&mut lookahead, range_len, position >= parsed_to && parsed_to < input.len()) {

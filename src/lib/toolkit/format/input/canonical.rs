@@ -26,7 +26,8 @@ pub(super) struct CanonicalLine<'a> {
 #[inline]
 pub(super) fn parse<'a>(input: &'a [u8], buffer: &mut Vec<u8>) -> Option<CanonicalLine<'a>> {
     let mut fields = Fields { rest: input, separator: b'{' };
-    let (mut record, mut buffered_len) = (InputRecord::default(), None);
+    let mut record = InputRecord::default();
+    let mut buffered_len = None;
     if fields.enter(b"\"topic\":") {
         record.topic = Some(Cow::Borrowed(str::from_utf8(fields.plain_string()?).ok()?));
     }
@@ -83,7 +84,8 @@ impl<'a> Fields<'a> {
     fn enter<const N: usize>(&mut self, name: &[u8; N]) -> bool {
         let found = matches!(self.rest, [first, rest @ ..] if *first == self.separator && rest.first_chunk() == Some(name));
         if found {
-            (self.rest, self.separator) = (&self.rest[1 + N..], b',');
+            self.rest = &self.rest[1 + N..];
+            self.separator = b',';
         }
         found
     }
@@ -100,7 +102,8 @@ impl<'a> Fields<'a> {
     /// Reads up to 18 digits, which cannot overflow.
     #[inline(always)]
     fn integer(&mut self) -> Option<i64> {
-        let (mut number, mut len) = (0i64, 0);
+        let mut number = 0i64;
+        let mut len = 0;
         while let Some(digit @ b'0'..=b'9') = self.rest.get(len) {
             number = number.wrapping_mul(10).wrapping_add(i64::from(digit - b'0'));
             len += 1;
@@ -137,7 +140,8 @@ impl<'a> Fields<'a> {
 /// with fixed-size copies, whose excess is overwritten by the next one.
 fn unescape<'a>(input: &'a [u8], out: &mut Vec<u8>) -> Option<(usize, &'a [u8])> {
     let [b'"', content @ ..] = input else { return None };
-    let (mut rest, mut len) = (content, 0);
+    let mut rest = content;
+    let mut len = 0;
     loop {
         let mut padded;
         let source: &[u8; WINDOW_LEN] = match rest.first_chunk() {
@@ -155,7 +159,9 @@ fn unescape<'a>(input: &'a [u8], out: &mut Vec<u8>) -> Option<(usize, &'a [u8])>
         let target: &mut [u8; WINDOW_LEN] = out[len..].first_chunk_mut()?;
         // Without LTO, `copy_from_slice` can compile to a call.
         *target.first_chunk_mut::<BLOCK_LEN>()? = *source.first_chunk()?;
-        let (mut specials, mut removed, mut escape_end) = (special_bytes(source), 0, 0);
+        let mut specials = special_bytes(source);
+        let mut removed = 0;
+        let mut escape_end = 0;
         while specials != 0 {
             let from = specials.trailing_zeros() as usize;
             // The modulo has no effect, but spares the bounds checks.

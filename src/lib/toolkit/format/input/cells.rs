@@ -144,7 +144,8 @@ impl Convention {
             (Some(given), Some(only)) if given != only => return Err(format!("does not match {}", self.flags[given])),
             (Some(given), _) => given,
             (None, Some(only)) if self.relied_on.is_some_and(|earlier| earlier != only) => {
-                let (flag, earlier) = (self.flags[only], self.flags[1 - only]);
+                let flag = self.flags[only];
+                let earlier = self.flags[1 - only];
                 return Err(format!("needs {flag}, but earlier rows were read as with {earlier} and may be wrong"));
             }
             (None, Some(only)) => only,

@@ -189,7 +189,8 @@ mod tests {
     fn decode(input: &[u8]) -> Result<Vec<u8>, String> {
         let readers: [Reader<'_>; 2] = [Box::new(input), Box::new(SlowPipe(input, false))];
         let [fast, slow] = readers.map(|reader| {
-            let (mut decoder, mut out) = (InputDecoder::new(reader, true), Vec::new());
+            let mut decoder = InputDecoder::new(reader, true);
+            let mut out = Vec::new();
             loop {
                 match decoder.read_to_end(&mut out) {
                     Err(error) if error.kind() == ErrorKind::WouldBlock => {}

@@ -19,7 +19,8 @@ pub fn parse(document: &[u8]) -> Result<Option<InputRecord<'_>>, String> {
         return Err("not a JSON object".to_owned());
     }
     let mut record = InputRecord::default();
-    let (mut is_control, mut is_kcat) = (false, false);
+    let mut is_control = false;
+    let mut is_kcat = false;
     for (name, value) in json::members(document) {
         let name = &*name;
         match name {
@@ -67,7 +68,8 @@ pub(super) fn read_headers<'a>(headers: &mut Vec<InputHeader<'a>>, list: &'a [u8
     }
     let mut items = json::children(list);
     while let Some(item) = items.next() {
-        let (mut name, mut value) = (None, None);
+        let mut name = None;
+        let mut value = None;
         if item.starts_with(b"\"") {
             // Names and values alternate, in an array (kcat) or an object (kafkactl).
             (name, value) = (content(b"headers", item)?, content(b"headers", items.next().ok_or("missing header value")?)?);

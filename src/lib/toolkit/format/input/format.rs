@@ -502,7 +502,9 @@ fn check(pieces: &[Piece], outer: bool) -> Result<(), String> {
     if pieces.iter().all(|piece| matches!(piece, Piece::Literal(_))) {
         return Err("no placeholder".to_owned());
     }
-    let (mut key_sized, mut value_sized, mut counted) = (false, false, false);
+    let mut key_sized = false;
+    let mut value_sized = false;
+    let mut counted = false;
     for (index, piece) in pieces.iter().enumerate() {
         let open = match piece {
             Piece::Literal(_) => false,

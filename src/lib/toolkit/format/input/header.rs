@@ -223,7 +223,8 @@ impl Sample {
     /// Rows are skipped as titles only with evidence besides their width. Otherwise a header that lacks a column would lose data.
     fn header_index(&self) -> usize {
         let Some(index @ 1..) = self.table_start() else { return 0 };
-        let (title, header) = (&self.rows[index - 1], &self.rows[index]);
+        let title = &self.rows[index - 1];
+        let header = &self.rows[index];
         let is_one_cell = filled_width(title) == 1;
         let is_set_apart = self.gaps.contains(&index) || (is_one_cell && title.len() == header.len());
         let has_title =
@@ -236,7 +237,8 @@ impl Sample {
 fn break_tie<'a>(mut rivals: Vec<&'a Sample>, warnings: &mut Warnings) -> Result<&'a Sample, String> {
     let rank = |sample: &Sample| (Reverse(sample.quotes_count()), sample.has_decimal_commas(), sample.score().1);
     rivals.order_by_key(|sample| Reverse(rank(sample)));
-    let (best, next) = (rivals[0], rivals[1]);
+    let best = rivals[0];
+    let next = rivals[1];
     let [chosen, other] = [best, next].map(|sample| char::from(sample.delimiter).escape_default().to_string());
     if rank(best) == rank(next) {
         return Err(format!(

@@ -200,7 +200,8 @@ impl<'f> RecordParser<'f> {
                 let Some(mut header) = header else { return Ok(ParseStep::More) };
                 let types = header.match_columns(&self.schema.columns).map_err(InputError::fatal)?;
                 let fields = header.resolve(fields).map_err(InputError::fatal)?;
-                let (step, rows) = (ParseStep::Padding(header.consumed), &input[header.consumed..]);
+                let step = ParseStep::Padding(header.consumed);
+                let rows = &input[header.consumed..];
                 table.insert(TableParser::new(header, fields, types, &self.schema.locale)).preview(rows, at_end);
                 Ok(step)
             }

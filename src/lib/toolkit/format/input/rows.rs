@@ -126,7 +126,9 @@ mod tests {
         for _ in 0..2000 {
             let input: Vec<u8> = (0..random.usize(..16)).map(|_| b"ab,,\"\"\r\n "[random.usize(..9)]).collect();
             let mut oracle = csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(&input[..]);
-            let (mut reader, mut row, mut expected) = (RowReader::new(&input, true, b','), ByteRecord::new(), ByteRecord::new());
+            let mut reader = RowReader::new(&input, true, b',');
+            let mut row = ByteRecord::new();
+            let mut expected = ByteRecord::new();
             while reader.read(&mut row).is_some() {
                 assert!(oracle.read_byte_record(&mut expected).expect("reads"));
                 assert_eq!((&row, reader.position() as u64), (&expected, oracle.position().byte()), "{}", input.escape_ascii());

@@ -104,7 +104,8 @@ impl Broker {
         let prefix = format!("listener.name.{}.", listener.name.to_ascii_lowercase());
         let mut configs = self.settings.clone();
         configs.extend(self.settings.iter().filter_map(|(name, value)| Some((name.strip_prefix(&prefix)?.to_owned(), value.clone()))));
-        let (has_tls, has_sasl) = (listener.protocol.ends_with("SSL"), listener.protocol.starts_with("SASL"));
+        let has_tls = listener.protocol.ends_with("SSL");
+        let has_sasl = listener.protocol.starts_with("SASL");
         configs.retain(|name, _| has_tls && name.starts_with("ssl.") || has_sasl && [MECHANISMS, PLAIN_USERS].contains(&name.as_str()));
         let fail = |reason: String| self.service.blame(Failure::usage(reason));
         for (name, path) in configs.iter_mut().filter(|(name, path)| name.ends_with(".location") && !path.is_empty()) {

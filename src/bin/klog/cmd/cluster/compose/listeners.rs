@@ -36,7 +36,8 @@ pub enum Audience {
 
 /// Returns the client listeners, with the inter-broker listener last.
 pub fn client_listeners(service: &Service, settings: &Settings) -> Result<Vec<Listener>, String> {
-    let (bound, advertised) = (parse(settings, "listeners")?, parse(settings, "advertised.listeners")?);
+    let bound = parse(settings, "listeners")?;
+    let advertised = parse(settings, "advertised.listeners")?;
     let get = |key: &str| settings.get(key).map(String::as_str);
     let legacy = |host: &str, port: &str| {
         let port = get(port).or(get("port")).unwrap_or("9092").parse::<u16>().ok();
@@ -53,7 +54,8 @@ pub fn client_listeners(service: &Service, settings: &Settings) -> Result<Vec<Li
     let mut listeners = Vec::new();
     for (name, _, container_port) in bound.into_iter().filter(|(name, ..)| !is_named("controller.listener.names", name)) {
         let (_, host, port) = advertised.iter().find(|(own, ..)| *own == name).cloned().unwrap_or_default();
-        let (is_local, mapped) = (is_loopback(&host), container_port.and_then(|port| service.host_port(port)));
+        let is_local = is_loopback(&host);
+        let mapped = container_port.and_then(|port| service.host_port(port));
         let is_internal = !is_local && (["", "0.0.0.0"].contains(&host.as_str()) || service.host_names.contains(&host));
         // Applications end up at the advertised port, whichever port of the container it leads to.
         let as_advertised = port.and_then(|port| service.published(port)).filter(|_| !is_internal);

@@ -84,7 +84,8 @@ pub fn load(first: &Path, overrides: &[PathBuf], flags: &Flags<'_>, out: Output)
         topic.replicas = Some(nodes_count);
     }
     setup.warnings.iter().for_each(|warning| out.warn(warning));
-    (description.name, description.topics) = (Some(project.name), setup.topics);
+    description.name = Some(project.name);
+    description.topics = setup.topics;
     rows.sort_by_key(|row| services.iter().position(|service| service.name == row.service));
     let summary = Summary { rows, ports, directory: project.directory, is_secured: saved.is_secured };
     // Without security, nobody could authenticate as these users.
@@ -175,7 +176,10 @@ impl Translation<'_> {
         for each in active.iter().filter(|each| matches!(each.role, Role::Broker | Role::Tool)) {
             self.setup.warn_unapplied(each.service, &scripts);
         }
-        let (mut brokers, mut registries, mut ignored, mut founder) = (Vec::new(), Vec::new(), BTreeSet::<String>::new(), None);
+        let mut brokers = Vec::new();
+        let mut registries = Vec::new();
+        let mut ignored = BTreeSet::<String>::new();
+        let mut founder = None;
         for &Active { service, ref script, .. } in active.iter().filter(is_broker) {
             let mut translated = None;
             if role::is_redpanda(service) {

@@ -34,7 +34,8 @@ impl Translation<'_> {
         let mut nodes = Vec::new();
         for (index, (broker, id)) in brokers.iter().zip(ids).enumerate() {
             let mut node = DescribedNode { id, port: Some(PortChoice::Auto), settings: broker.node_configs() };
-            let (mut addresses, mut notes) = (Vec::new(), vec![format!("node {id}")]);
+            let mut addresses = Vec::new();
+            let mut notes = vec![format!("node {id}")];
             let mut unserved: Vec<&Listener> = broker.listeners.iter().filter(|listener| listener.port.is_some()).collect();
             for (position, model) in served.iter().enumerate() {
                 let listener = counterpart(broker, model)?;

@@ -153,7 +153,8 @@ fn add_layers(layers: &mut Vec<Node>, definition: &Node, document: &Node, depth:
         return Err(error_at(&definition.location(), "a service must be a mapping with keys such as 'image'; check the indentation"));
     }
     if let Some(extends) = definition.get("extends") {
-        let (name, source) = (required_text(extends.get("service").unwrap_or(extends))?, &extends.source);
+        let name = required_text(extends.get("service").unwrap_or(extends))?;
+        let source = &extends.source;
         let documents = match extends.get("file").map(required_text).transpose()?.map(|file| source.directory.join(file)) {
             Some(path) => yaml::read(&path, path.parent().unwrap_or(&path), &source.variables)?,
             None => vec![document.clone()],

@@ -61,7 +61,8 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
     let arguments = Arguments::parse(&redpanda_arguments(script).unwrap_or_default());
     let properties = properties(service, &arguments, setup)?;
     let get = |key: &str| properties.get(key).map(String::as_str);
-    let (mut variables, mut ignored) = (Settings::new(), Vec::new());
+    let mut variables = Settings::new();
+    let mut ignored = Vec::new();
     let mut set = |name: &str, value: &str| _ = variables.insert(format!("KAFKA_{name}"), value.to_owned());
 
     let addresses = |flag: &str, variable: &str, key: &str| {

@@ -91,7 +91,8 @@ impl Setup {
 
     /// Applies the tools that a script calls. `expects_tools` is whether a script that cannot be opened deserves a warning.
     pub fn add_script(&mut self, service: &Service, script: &Script, expects_tools: bool) -> Contribution {
-        let (mut contribution, mut problems) = (Contribution::default(), Vec::new());
+        let mut contribution = Contribution::default();
+        let mut problems = Vec::new();
         for command in &script.commands {
             let words: Vec<&str> = command.iter().map(|word| word.trim()).filter(|word| !word.is_empty()).collect();
             problems.extend(self.add_command(service, &words, &mut contribution).err());
@@ -130,7 +131,8 @@ impl Setup {
             return if is_hidden { Err(format!("it calls a Kafka tool through {}", program_name(words[0]))) } else { Ok(()) };
         };
         let arguments = Arguments::parse(&words[start + 1..]);
-        let (partitions, configs) = (arguments.last("partitions p"), arguments.all("config"));
+        let partitions = arguments.last("partitions p");
+        let configs = arguments.all("config");
         match (program_name(words[start]), arguments.operands.as_slice()) {
             ("kafka-topics", operands) if arguments.has("create") => {
                 if arguments.all("topic").len() > 1 {
@@ -211,7 +213,8 @@ impl Setup {
     }
 
     fn alter(&mut self, name: &str, partitions: Option<&str>, configs: &[String]) -> Result<(), String> {
-        let (partitions, configs) = (count(name, partitions)?, self.configs(name, configs)?);
+        let partitions = count(name, partitions)?;
+        let configs = self.configs(name, configs)?;
         let topic = self.topics.iter_mut().find(|topic| topic.name == name);
         let topic = topic.ok_or_else(|| format!("it alters topic '{name}', which the project has not created"))?;
         topic.partitions = topic.partitions.max(partitions);
@@ -257,7 +260,8 @@ pub struct Arguments<'a> {
 
 impl<'a> Arguments<'a> {
     pub fn parse(words: &[&'a str]) -> Arguments<'a> {
-        let (mut arguments, mut words) = (Arguments { options: Vec::new(), operands: Vec::new() }, words.iter().copied().peekable());
+        let mut arguments = Arguments { options: Vec::new(), operands: Vec::new() };
+        let mut words = words.iter().copied().peekable();
         while let Some(word) = words.next() {
             let name = word.trim_start_matches('-');
             if name.len() == word.len() {

@@ -74,7 +74,9 @@ pub fn construct_end(text: &[u8], start: usize, depth: usize) -> Option<usize> {
 }
 
 fn tokens(mut text: &str) -> Option<Vec<&str>> {
-    let (mut tokens, mut delimiters, mut redirection) = (Vec::new(), Vec::<String>::new(), "");
+    let mut tokens = Vec::new();
+    let mut delimiters = Vec::<String>::new();
+    let mut redirection = "";
     loop {
         text = text.trim_start_matches([' ', '\t']);
         let after_descriptor = text.trim_start_matches(|c: char| c.is_ascii_digit()).trim_start_matches('&');
@@ -135,7 +137,8 @@ impl<'a> Parser<'a> {
 
     /// Parses statements up to one of `ends`, which stays unread, or up to the end of the text if there are none.
     fn block(&mut self, ends: &[&str]) -> Option<Vec<Step>> {
-        let (mut steps, mut link) = (Vec::new(), Link::Sequence);
+        let mut steps = Vec::new();
+        let mut link = Link::Sequence;
         while let Some(&token) = self.tokens.first() {
             match token {
                 _ if ends.contains(&token) => return Some(steps),

@@ -77,7 +77,8 @@ impl Summary {
             return out.table(&HEADERS, &rows);
         }
         let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0).min(u16::MAX.into());
-        let (service, address) = (width(0), width(2));
+        let service = width(0);
+        let address = width(2);
         rows.iter().for_each(|row| out.info(format!("{:service$}  {:8}  {:address$}  {}", row[0], row[1], row[2], row[3])));
         Ok(())
     }

@@ -133,7 +133,8 @@ impl Variables {
     /// Returns the name, value and line of each variable in a file. Errors never quote a value.
     pub fn read_env_file(&self, path: &Path) -> Result<Vec<(String, String, usize)>, Failure> {
         let text = self.read(path)?;
-        let (mut entries, mut earlier) = (Vec::new(), Settings::new());
+        let mut entries = Vec::new();
+        let mut earlier = Settings::new();
         let mut lines = (1..).zip(text.lines());
         while let Some((line, first)) = lines.next() {
             let statement = first.trim_start();
@@ -177,7 +178,8 @@ pub fn read_start(path: &Path) -> io::Result<Vec<u8>> {
 
 /// Reads a quoted value, and returns it with each literal `$` doubled.
 fn unquote(chars: &mut dyn Iterator<Item = char>) -> Option<String> {
-    let (quote, mut value) = (chars.next()?, String::new());
+    let quote = chars.next()?;
+    let mut value = String::new();
     loop {
         match chars.next()? {
             c if c == quote => return Some(value),

@@ -219,7 +219,8 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Node, A::Error> {
-        let (line, mut items) = (self.line.get(), Vec::new());
+        let line = self.line.get();
+        let mut items = Vec::new();
         while let Some(item) = list.next_element_seed(self)? {
             items.push(item);
         }
@@ -228,7 +229,9 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Node, A::Error> {
-        let (mut entries, mut merged, mut names) = (Vec::new(), Vec::<(String, Node)>::new(), BTreeSet::new());
+        let mut entries = Vec::new();
+        let mut merged = Vec::<(String, Node)>::new();
+        let mut names = BTreeSet::new();
         while let Some(Node { value: key, line, .. }) = map.next_key_seed(self)? {
             let node = Node { line, ..map.next_value_seed(self)? };
             match key {

@@ -71,7 +71,8 @@ fn watch_owner() -> io::Result<mpsc::Receiver<()>> {
 }
 
 fn details(home: &Home, state: &ClusterState) -> io::Result<Value> {
-    let (options, security) = (state.options(), state.security());
+    let options = state.options();
+    let security = state.security();
     let mut java = json!({ "bootstrap.servers": state.brokers(), "security.protocol": options.protocol() });
     let mut librdkafka = java.clone();
     if let Some([java_file, librdkafka_file]) = state.client_files() {

@@ -137,7 +137,8 @@ impl Workers<'_> {
 
     /// Must run on the main thread: the runtime's threads block signals, and a child would inherit that mask.
     fn spawn(&mut self, records: &ShareRecords, record: &ConsumerRecord<'_>, delivery: ShareDelivery) -> anyhow::Result<()> {
-        let (tp, mut input) = (records.fetched().tp().clone(), Vec::new());
+        let tp = records.fetched().tp().clone();
+        let mut input = Vec::new();
         super::format(&mut self.printer, &mut input, records.fetched(), record)?;
         let mut command = Command::new(SHELL);
         command.args(["-c", "--", self.command]).stdin(Stdio::piped());
@@ -151,7 +152,8 @@ impl Workers<'_> {
     }
 
     fn finish(&mut self, queue: &mut Queue<'_>, FinishedJob { tp, delivery, status }: FinishedJob) -> anyhow::Result<()> {
-        let (status, offset) = (status.context("cannot run the command of --exec")?, delivery.offset());
+        let status = status.context("cannot run the command of --exec")?;
+        let offset = delivery.offset();
         queue.record_activity();
         // These are the shell's statuses for "not executable" and "not found". Retrying would archive the whole queue.
         // Closing the consumer releases the record.

@@ -52,11 +52,13 @@ struct RecordWriter<'a> {
 
 impl RecordWriter<'_> {
     fn write(&mut self, queue: &Queue<'_>, records: &ShareRecords) -> anyhow::Result<()> {
-        let (fetched, tp) = (records.fetched(), records.fetched().tp());
+        let fetched = records.fetched();
+        let tp = records.fetched().tp();
         // Redelivered records can precede the previous position.
         self.stdout.forget(tp);
         self.unread.clear();
-        let (index, mut failure) = (self.stdout.index(tp), None);
+        let index = self.stdout.index(tp);
+        let mut failure = None;
         let flow = records.for_each(|record, delivery| {
             // Continue after a bad record, or each rerun would also use up a delivery attempt of the records behind it.
             if let Err(error) = super::format(&mut self.printer, self.stdout.buffer(), fetched, record) {
@@ -73,7 +75,8 @@ impl RecordWriter<'_> {
 
     /// Blocks until the reader has read all output, or until a signal. The consumer's tasks renew the locks meanwhile.
     fn flush(&mut self, queue: &Queue<'_>, tp: &TopicPartition) -> io::Result<()> {
-        let (started, bytes_len) = (Instant::now(), self.stdout.buffered_len());
+        let started = Instant::now();
+        let bytes_len = self.stdout.buffered_len();
         while self.stdout.flush(FlushUntil::Read, POLL_TIMEOUT)? != FlushProgress::Complete {
             self.accept_read(queue, tp);
             if queue.shutdown.is_requested() {

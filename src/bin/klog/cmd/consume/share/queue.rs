@@ -107,7 +107,9 @@ impl<'a> Queue<'a> {
 
     /// Restarts the idle timers after a record was processed.
     pub fn record_activity(&mut self) {
-        (self.last_activity, self.idle_since, self.failing_since) = (Instant::now(), None, None);
+        self.last_activity = Instant::now();
+        self.idle_since = None;
+        self.failing_since = None;
     }
 
     /// Applies `-e` and `--timeout`. Call it when no record is being processed.
@@ -137,7 +139,8 @@ impl<'a> Queue<'a> {
                 Err(Failure::failed("timeout", message).into())
             }
             None => {
-                (self.is_finished, self.failing_since) = (has_timed_out, None);
+                self.is_finished = has_timed_out;
+                self.failing_since = None;
                 self.warnings.clear();
                 Ok(())
             }

@@ -18,7 +18,8 @@ const RESET_CONFIG: &str = "share.auto.offset.reset";
 
 /// Stores start offsets for the group's new topics, unless the group's config already decides where they start.
 pub async fn initialize(client: &Client, group: &str, topics: &[TopicName], from: Option<OffsetExpr>, out: Output) -> anyhow::Result<()> {
-    let (admin, cluster) = (client.admin(), client.cluster());
+    let admin = client.admin();
+    let cluster = client.cluster();
     let known = admin.share_group_offsets(group).await.map_err(explain_unsupported)?;
     let (old, new): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(|topic| known.keys().any(|tp| tp.topic == *topic));
     if from.is_some() && !old.is_empty() {

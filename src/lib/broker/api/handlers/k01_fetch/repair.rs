@@ -17,7 +17,8 @@ pub(super) async fn handle(cx: &Context, request: FetchRequest) -> FetchResponse
     let table = cx.node.partitions.table();
     let known = table.topic_by_id(topic.topic_id).or_else(|| table.topic(&topic.topic));
     let partition = known.and_then(|known| known.partition(wanted.partition)).map(Arc::clone);
-    let (from, bytes_max) = (Offset::new(wanted.fetch_offset), usize::try_from(wanted.partition_max_bytes).unwrap_or(0));
+    let from = Offset::new(wanted.fetch_offset);
+    let bytes_max = usize::try_from(wanted.partition_max_bytes).unwrap_or(0);
     let read = move || partition?.read_for_repair(from?, bytes_max).ok();
     let response = match spawn_blocking_isolated("a read for repair", read).await.flatten() {
         Some(batches) => ResponsePartition {

@@ -141,7 +141,8 @@ impl Reader<'_> {
                 // The commands in a chain of `&&` are expected to succeed, but not the test before a jump.
                 (Link::And, None) => {
                     self.step(step);
-                    (self.status, self.jump) = (None, None);
+                    self.status = None;
+                    self.jump = None;
                 }
                 (Link::Sequence | Link::Pipe | Link::And | Link::Or, _) => self.step(step),
             }
@@ -154,7 +155,8 @@ impl Reader<'_> {
         let count = self.assigned.len();
         read(self);
         self.assigned.split_off(count).iter().for_each(|name| self.set(name, UNKNOWN));
-        (self.status, self.jump) = (None, None);
+        self.status = None;
+        self.jump = None;
     }
 
     fn step(&mut self, step: &Step) {
@@ -212,7 +214,8 @@ impl Reader<'_> {
                 }
             }
         }
-        (self.output, self.status) = (UNKNOWN.to_owned(), None);
+        self.output = UNKNOWN.to_owned();
+        self.status = None;
     }
 
     /// Reads the body of a loop once, and returns whether the loop goes on.
@@ -243,7 +246,8 @@ impl Reader<'_> {
             self.status = None;
             return;
         }
-        let (arguments, count) = (self.fields(words), self.shadowed.len());
+        let arguments = self.fields(words);
+        let count = self.shadowed.len();
         for (name, raw) in assignments.iter().filter_map(|word| assignment(word)) {
             let value = self.word(raw);
             self.shadow(name, &value);
@@ -256,7 +260,8 @@ impl Reader<'_> {
 
     fn builtin(&mut self, arguments: &[String], input: &str) {
         let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        (self.output, self.status) = (UNKNOWN.to_owned(), None);
+        self.output = UNKNOWN.to_owned();
+        self.status = None;
         let Some((&name, rest)) = words.split_first() else { return };
         if let Some((_, body)) = self.functions.iter().find(|(known, _)| known == name).cloned() {
             self.shadow("@", &rest.join(SEPARATOR));
@@ -324,11 +329,14 @@ impl Reader<'_> {
         // A child process does not change the variables of its parent.
         let size = self.variables.iter().map(|(name, value)| name.len() + value.len()).sum();
         if let Some(text) = text.filter(|_| self.spend(size)) {
-            let (variables, count) = (self.variables.clone(), self.shadowed.len());
+            let variables = self.variables.clone();
+            let count = self.shadowed.len();
             self.shadow("@", &parameters.join(SEPARATOR));
             self.text(&text);
             self.restore(count);
-            (self.variables, self.jump, self.status) = (variables, None, None);
+            self.variables = variables;
+            self.jump = None;
+            self.status = None;
         }
     }
 

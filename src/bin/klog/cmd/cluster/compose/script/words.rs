@@ -10,7 +10,8 @@ const RANGE_MAX: u32 = 10_000;
 impl Reader<'_> {
     /// Expands words into arguments.
     pub(super) fn fields(&mut self, words: &[String]) -> Vec<String> {
-        let (mut fields, mut pending) = (Vec::new(), words.iter().rev().cloned().collect::<Vec<_>>());
+        let mut fields = Vec::new();
+        let mut pending = words.iter().rev().cloned().collect::<Vec<_>>();
         while let Some(word) = pending.pop().filter(|word| self.spend(word.len())) {
             match braces(&word).filter(|(_, items, _)| self.spend(items.len() * (word.len() + STEP_WORK))) {
                 Some((before, items, after)) => pending.extend(items.iter().rev().map(|item| format!("{before}{item}{after}"))),
@@ -36,7 +37,9 @@ impl Reader<'_> {
 
     fn expand(&mut self, mut word: &str, splits: bool) -> Vec<String> {
         // The expansion, with a separator between fields.
-        let (mut text, mut is_quoted, has_quotes) = (String::new(), false, word.contains(['"', '\'']));
+        let mut text = String::new();
+        let mut is_quoted = false;
+        let has_quotes = word.contains(['"', '\'']);
         self.depth += 1;
         while let Some(first) = word.chars().next().filter(|_| self.spend(1)) {
             let construct = || &word[..word.ceil_char_boundary(construct_end(word.as_bytes(), 0, 0).unwrap_or(word.len()))];
@@ -118,7 +121,8 @@ impl Reader<'_> {
         }
         let operators = [":-", ":=", ":+", ":?", "-", "?", "%%", "%", "##", "#", "//"];
         let (operator, operand) = operators.into_iter().find_map(|operator| Some((operator, modifier.strip_prefix(operator)?)))?;
-        let (operand, set) = (self.word(operand), value.clone().filter(|value| !value.is_empty()));
+        let operand = self.word(operand);
+        let set = value.clone().filter(|value| !value.is_empty());
         if set.iter().any(|value| value.contains(UNKNOWN)) {
             return None;
         }
@@ -199,7 +203,8 @@ pub fn filter(name: &str, arguments: &[&str], input: &str) -> Option<String> {
         ("cut", _) => {
             let flags = arguments.concat();
             let (delimiter, field) = flags.strip_prefix("-d")?.split_once("-f")?;
-            let (delimiter, index) = (character(delimiter)?, field.parse::<usize>().ok()?.checked_sub(1)?);
+            let delimiter = character(delimiter)?;
+            let index = field.parse::<usize>().ok()?.checked_sub(1)?;
             let line = input.filter(|input| !input.contains('\n'))?;
             Some(if line.contains(delimiter) { line.split(delimiter).nth(index).unwrap_or_default() } else { line }.to_owned())
         }
