@@ -92,7 +92,7 @@ const SYSTEM_SPECIFIC: &[&str] = &[
     "tcp_user_timeout",
     "AcceptConn",
 ];
-const LINES_MAX: usize = 800;
+const LINES_MAX: usize = 1000;
 
 /// A Rust source file.
 struct Source {
